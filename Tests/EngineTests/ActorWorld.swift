@@ -201,13 +201,15 @@ struct ActorWorldHost: MachineHost {
         case .actorAddress:
             return try unsafe ActorAddress(arguments, in: "test.fl", types, at: range).value(in: &arena) ?? .nil
         case .send:
-            self.world.add(try unsafe ActorMessage(arguments[1], to: arguments[0], at: range, in: &arena))
+            self.world.add(
+                try unsafe ActorMessage(arguments[1], to: arguments[0], from: "test.fl", at: range, in: &arena)
+            )
             return .nil
         case .ask:
             let question = self.world.makeQuestion()
-            let asker = ActorMessage.Asker.client(question)
+            let (to, what) = unsafe (arguments[0], arguments[1])
             self.world.add(
-                try unsafe ActorMessage(asking: arguments[0], arguments[1], for: asker, at: range, in: &arena)
+                try ActorMessage(asking: to, what, for: .client(question), from: "test.fl", at: range, in: &arena)
             )
             return Value(.handle, bits: UInt64(question.number))
         case .await:

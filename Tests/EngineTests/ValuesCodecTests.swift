@@ -61,14 +61,16 @@ import Testing
         // Whether it fails depends on the seed; what is decoded must be a value that can be written again.
         guard let value = try? ValueCodec.decode(damaged.bytes, in: &arena, text: .copied) else { return }
         var again = ByteBuffer()
-        #expect(throws: Never.self) { try ValueCodec.encode(value, into: &again) }
+        #expect(throws: Never.self) { try ValueCodec.encodeNamingFunctions(value, into: &again) }
         #expect(again.count > 0, "replay with seed \(seed)")
     }
 
     @Test(arguments: [
         ([], ValueDecodingError.truncated(offset: 0)),
         ([0x04, 1, 2], .truncated(offset: 1)),
-        ([0x0D], .unknownTag(0x0D, offset: 0)),
+        ([0x0E], .unknownTag(0x0E, offset: 0)),
+        ([0x0D], .impossible(offset: 0)),
+        ([0x0D, 0xFF], .impossible(offset: 0)),
         ([0x0C, 0x31, 0x32], .impossible(offset: 0)),
         ([0x01, 0x01], .trailingBytes(offset: 1)),
         ([0x09, 0xFF, 0xFF, 0xFF, 0xFF], .truncated(offset: 5)),

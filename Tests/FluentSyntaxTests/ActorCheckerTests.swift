@@ -68,8 +68,9 @@ import Testing
         ("(define-distributed-actor a :version 0 (receive ((go) (stop))))", "option-value"),
         ("(define-distributed-actor a :upgrade (fn (old) old) (receive ((go) (stop))))", "missing-option"),
         ("(define-distributed-actor a :version 2 :upgrade (fn (a b) [a b]) (receive ((go) (stop))))", "argument-count"),
-        ("(define-distributed-actor a :state inc (receive ((go) (stop))))", "cannot-travel"),
-        ("(define-distributed-actor a (receive ((go) (become inc))))", "cannot-travel"),
+        ("(define-distributed-actor a :state (fn (x) x) (receive ((go) (stop))))", "cannot-travel"),
+        ("(define-distributed-actor a (receive ((go) (become [inc (fn (x) x)]))))", "cannot-travel"),
+        ("(define m {:f (fn (x) x)}) (define-distributed-actor a (receive ((go) (become m))))", "cannot-travel"),
         ("(define-distributed-actor a :durable true (receive ((go x) (await (? x (get))))))", "not-in-actor"),
         (
             "(define (ask x) (await (? x (get)))) (define-distributed-actor a :placement 'keyed (receive ((go x) (ask x))))",

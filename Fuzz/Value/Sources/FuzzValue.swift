@@ -34,7 +34,7 @@ private func readValue(_ bytes: Bytes) {
     }
     var written = ByteBuffer()
     do throws(ValueWalkError) {
-        try ValueCodec.encode(value, into: &written)
+        try ValueCodec.encodeNamingFunctions(value, into: &written)
     } catch {
         preconditionFailure("what was decoded can't be encoded")
     }

@@ -185,18 +185,26 @@ struct ActorHost: ~Copyable, MachineHost {
                 ? "inside an actor" : self.stateOf == nil ? "where the state of an actor is made" : "in an invariant"
             throw EvaluationError(.host(message: "\(builtin.name) can't be used \(place)"), at: range)
         }
+        let program = self.itself.program
         switch builtin {
         case .become:
-            let state = try unsafe arguments[0].encoded(for: .become, "the state", at: range)
+            let state = try unsafe arguments[0].encodedForActors(by: .become, "the state", at: range)
             try self.count(state.count, builtin, at: range)
             self.step.state = state
         case .stopActor: self.step.stops = true
         case .send:
-            let message = try unsafe ActorMessage(arguments[1], to: arguments[0], at: range, in: &arena)
+            let message = try unsafe ActorMessage(arguments[1], to: arguments[0], from: program, at: range, in: &arena)
             try self.add(message, after: 0, builtin, at: range)
         case .sendAfter:
             let delay = try unsafe ActorStep.Send.delay(arguments[0], at: range)
-            let message = try unsafe ActorMessage(arguments[2], to: arguments[1], by: builtin, at: range, in: &arena)
+            let message = try unsafe ActorMessage(
+                arguments[2],
+                to: arguments[1],
+                from: program,
+                by: builtin,
+                at: range,
+                in: &arena
+            )
             try self.add(message, after: delay, builtin, at: range)
         case .ask:
             let asker = ActorMessage.Asker.actor(self.itself, question: self.question)
@@ -204,6 +212,7 @@ struct ActorHost: ~Copyable, MachineHost {
                 asking: arguments[0],
                 arguments[1],
                 for: asker,
+                from: program,
                 at: range,
                 in: &arena
             )
@@ -284,7 +293,7 @@ struct ActorHost: ~Copyable, MachineHost {
         } else {
             names.append(try nodes.nodeName(for: .distributeState, at: range))
         }
-        let state = try value.encoded(for: .distributeState, "the state", at: range)
+        let state = try value.encodedForActors(by: .distributeState, "the state", at: range)
         try self.count(state.count, .distributeState, at: range)
         self.step.copies.append(ActorStep.Copy(nodes: names, state: state))
     }

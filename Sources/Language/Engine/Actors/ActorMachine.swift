@@ -37,7 +37,7 @@ package struct ActorMachine: ~Copyable {
         self.machine.beginRecord()
         self.machine.host.begin(itself, state: .nil, at: moment, mayAct: false)
         let state = try self.machine.call(function)
-        return try state.encoded(for: .distributedActor, "the state", at: self.range(of: function))
+        return try state.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 
     /// The kind of the state with which actors of a type begin, with the names of its fields: `map of count, items`.
@@ -75,7 +75,7 @@ package struct ActorMachine: ~Copyable {
         let old = try self.decode(state, "the state")
         self.machine.host.begin(itself, state: old, at: moment, mayAct: false)
         let new = try self.machine.call(function, old)
-        return try new.encoded(for: .distributedActor, "the state", at: self.range(of: function))
+        return try new.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 
     /// Gives an actor one message.

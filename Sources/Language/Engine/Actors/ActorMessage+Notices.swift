@@ -39,7 +39,7 @@ extension ActorMessage {
     private static func encoding(of value: Value?) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 64)
         // What was decoded can be encoded, and the arena has room for it.
-        guard let value, (try? ValueCodec.encode(value, into: &buffer)) != nil else { return [] }
+        guard let value, (try? ValueCodec.encodeNamingFunctions(value, into: &buffer)) != nil else { return [] }
         return buffer.bytes.array
     }
 }

@@ -28,6 +28,7 @@ package struct ActorMessage: Hashable, Sendable {
     /// - Parameters:
     ///   - message: A symbol or keyword alone is a message without arguments.
     ///   - target: An actor, or where an answer goes.
+    ///   - program: That of the sender.
     ///   - builtin: Who sends, for messages.
     ///   - range: Its call.
     ///   - arena: For what has to be made.
@@ -35,6 +36,7 @@ package struct ActorMessage: Hashable, Sendable {
     package init(
         _ message: Value,
         to target: Value,
+        from program: String,
         by builtin: Builtin = .send,
         at range: SourceRange,
         in arena: inout Arena
@@ -47,7 +49,7 @@ package struct ActorMessage: Hashable, Sendable {
         var content: Value? = message
         if case .actor = reference.target { content = Self.content(message, forActor: reference.fields, in: &arena) }
         guard let content else { throw Self.memoryLimit(arena, at: range) }
-        self.content = try content.encoded(for: builtin, "a message", at: range)
+        self.content = try Self.encoding(of: content, for: reference.target, from: program, by: builtin, at: range)
     }
 
     /// What `(? target message)` sends: the message, and where its answer goes as the last argument.
@@ -55,6 +57,7 @@ package struct ActorMessage: Hashable, Sendable {
         asking target: Value,
         _ message: Value,
         for asker: Asker,
+        from program: String,
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) {
@@ -65,7 +68,22 @@ package struct ActorMessage: Hashable, Sendable {
         guard let content = Self.content(asking: message, in: &arena, { asker.value(askingFor: $0, in: &$1) }) else {
             throw Self.memoryLimit(arena, at: range)
         }
-        self.content = try content.encoded(for: .ask, "a message", at: range)
+        self.content = try Self.encoding(of: content, for: reference.target, from: program, by: .ask, at: range)
+    }
+
+    private static func encoding(
+        of content: Value,
+        for target: ActorTarget,
+        from program: String,
+        by builtin: Builtin,
+        at range: SourceRange
+    ) throws(EvaluationError) -> [UInt8] {
+        let encoding = try content.encodedForActors(by: builtin, "a message", at: range)
+        guard case .actor(let address) = target, address.program != program, content.firstUnstorable != nil else {
+            return encoding
+        }
+        let reason = "the message holds a function, which \(address.program) doesn't have: send a name that it knows"
+        throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }
 
     // MARK: Contents, which are nil where the arena is full

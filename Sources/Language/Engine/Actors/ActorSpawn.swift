@@ -61,7 +61,7 @@ package struct ActorSpawn: Hashable, Sendable {
         }
         let state = options.has(.map) ? options.entry("state") : nil
         self.state = try state.map { state throws(EvaluationError) in
-            try state.encoded(for: .spawnActor, "the state", at: range)
+            try state.encodedForActors(by: .spawnActor, "the state", at: range)
         }
     }
 }

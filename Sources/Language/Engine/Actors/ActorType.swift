@@ -18,7 +18,7 @@ package struct ActorType: Hashable, Sendable {
     package var supervisor: String?
 }
 
-/// A `define-distributed-actor` or `define-supervisor`, evaluated.
+/// A `define-distributed-actor` or `define-supervisor`, evaluated; or the functions that messages may name.
 package struct ActorDefinition: Sendable {
     enum Role {
         /// `initial` answers the state of a new actor, `receive` takes a state and a message, and `upgrade` makes a state of the
@@ -27,7 +27,13 @@ package struct ActorDefinition: Sendable {
 
         /// `onFailure` takes an actor and an error; nil: all are restarted.
         case supervisor(ActorSupervisor, onFailure: Constant?)
+
+        /// They are among the values.
+        case functions
     }
+
+    /// No program can define it.
+    private static let functionsName = "(functions)"
 
     package let name: String
     let role: Role
@@ -36,11 +42,20 @@ package struct ActorDefinition: Sendable {
     package let values: [String: Constant]
     package let range: SourceRange
 
+    init(functions: [String: Constant]) {
+        (self.name, self.role, self.values) = (Self.functionsName, .functions, functions)
+        self.range = SourceRange(start: 0, end: 0)
+    }
+
     /// - Throws: The values aren't those that a form has.
     package init(name: String, values: [String: Constant], range: SourceRange) throws(CompilationError) {
         self.name = name
         self.values = values
         self.range = range
+        if name == Self.functionsName {
+            self.role = .functions
+            return
+        }
         if let supervisor = ActorSupervisor(name: name, values: values) {
             self.role = .supervisor(supervisor, onFailure: values[ActorForms.onFailure])
             return

@@ -36,6 +36,9 @@ package final class CompiledActors: Sendable {
         var supervisors: [ActorSupervisor] = []
         var judges: [FunctionIndex?] = []
         for definition in definitions {
+            if case .functions = definition.role { try compiler.add(named: definition.values) }
+        }
+        for definition in definitions {
             let range = definition.range
             let add = { (function: Constant, count: Int) throws(CompilationError) in
                 try compiler.add(function: function, argumentCount: count, at: range)
@@ -53,6 +56,7 @@ package final class CompiledActors: Sendable {
             case .supervisor(let supervisor, let onFailure):
                 supervisors.append(supervisor)
                 judges.append(try onFailure.map { function throws(CompilationError) in try add(function, 2) })
+            case .functions: continue
             }
         }
         self.conditions = try invariants.map { invariant throws(CompilationError) in

@@ -20,6 +20,27 @@ extension Value {
         return try Self.checked(buffer, DataLimits.valueBytes, for: builtin, noun, at: range)
     }
 
+    /// A message or a state that stays in its program: it may hold functions that have names.
+    ///
+    /// - Throws: It holds what can't be stored, or is too large.
+    func encodedForActors(by builtin: Builtin, _ noun: String, at range: SourceRange) throws(EvaluationError) -> [UInt8]
+    {
+        var buffer = ByteBuffer(capacity: 64)
+        do {
+            try ValueCodec.encodeNamingFunctions(self, into: &buffer)
+        } catch .notStorable(.function) {
+            let reason =
+                "\(noun) holds a function without a name: give it one with define at the top level, and send what it captures as values"
+            throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
+        } catch {
+            throw EvaluationError(
+                error.code(operation: builtin.name, expected: "a value that can be stored"),
+                at: range
+            )
+        }
+        return try Self.checked(buffer, DataLimits.valueBytes, for: builtin, noun, at: range)
+    }
+
     /// Its canonical form: the same for equal values.
     ///
     /// - Throws: It holds what can't be a key, or is too large.

@@ -41,10 +41,16 @@ struct EmittableValues {
     private var globals: [String: Finding] = [:]
     private var locals: [Int: Finding] = [:]
 
-    init(_ forms: [Expression]) {
+    /// For messages and states of actors, which may hold builtins, and functions that `define` names.
+    private let takesNames: Bool
+
+    init(_ forms: [Expression], takingNames takesNames: Bool = false) {
+        self.takesNames = takesNames
         for form in forms {
             guard case .define(let name, let value) = form.kind else { continue }
-            self.globals[name] = self.find(in: value)
+            let found = self.find(in: value)
+            let isNamed = found.map { $0.kind == .function && !$0.isNested && !$0.isInside } ?? false
+            self.globals[name] = takesNames && isNamed ? nil : found
         }
     }
 
@@ -62,6 +68,14 @@ struct EmittableValues {
         guard let finding = self.find(in: value) else { return nil }
         let subject = finding.name ?? "this"
         let verb = finding.isInside ? "holds" : "is"
+        if self.takesNames, finding.kind == .function {
+            let help = "name it with define at the top level, and send what it captures as values"
+            return Problem(
+                text: "\(subject) \(verb) a function without a name of the program",
+                help: help,
+                range: finding.range
+            )
+        }
         return Problem(
             text: "\(subject) \(verb) \(finding.kind.word)",
             help: finding.kind.help,
@@ -72,7 +86,7 @@ struct EmittableValues {
     private func find(in value: Expression) -> Finding? {
         switch value.kind {
         case .lambda: Finding(kind: .function, range: value.range)
-        case .constant(let constant): Self.find(in: constant, at: value.range)
+        case .constant(let constant): self.find(in: constant, at: value.range)
         case .global(let name): Self.named(name, self.globals[name], at: value.range)
         case .variable(let variable): Self.named(variable.name, self.locals[variable.id], at: value.range)
         case .list(let elements): self.find(inside: elements)
@@ -93,9 +107,10 @@ struct EmittableValues {
         return nil
     }
 
-    private static func find(in constant: Constant, at range: SourceRange) -> Finding? {
+    private func find(in constant: Constant, at range: SourceRange) -> Finding? {
         switch constant {
-        case .builtin(let builtin): return Finding(kind: .function, name: builtin.name, range: range)
+        case .builtin(let builtin):
+            return self.takesNames ? nil : Finding(kind: .function, name: builtin.name, range: range)
         case .function: return Finding(kind: .function, range: range)
         case .regex: return Finding(kind: .regex, range: range)
         case .list(let elements), .set(let elements):
@@ -105,7 +120,7 @@ struct EmittableValues {
         }
     }
 
-    private static func find(inside elements: [Constant], at range: SourceRange) -> Finding? {
+    private func find(inside elements: [Constant], at range: SourceRange) -> Finding? {
         for element in elements {
             guard var found = self.find(in: element, at: range) else { continue }
             found.isNested = true

@@ -34,6 +34,7 @@ struct FunctionUseCheck {
     private var alerts: [Site] = []
     private var hosts: [Site] = []
     private var emittable: EmittableValues
+    private var sendable: EmittableValues
 
     /// Whether what is visited runs again where others have changed what it reads.
     private var isInTransaction = false
@@ -45,6 +46,7 @@ struct FunctionUseCheck {
     init(source: SourceFile, forms: [Expression]) {
         self.source = source
         self.emittable = EmittableValues(forms)
+        self.sendable = EmittableValues(forms, takingNames: true)
         for form in forms { self.visitTopLevel(form) }
     }
 
@@ -90,11 +92,12 @@ struct FunctionUseCheck {
             for binding in bindings {
                 if let word = self.boundWord(binding.value) { self.boundLocals[binding.variable.id] = word }
                 self.emittable.note(binding)
+                self.sendable.note(binding)
                 self.visit(binding.value, owner)
             }
             self.visit(body, owner, tail: tail)
         case .letrec(let functions, let body):
-            for function in functions { self.emittable.note(function) }
+            for function in functions { self.note(function) }
             for function in functions { self.visit(function.lambda.body, owner) }
             self.visit(body, owner, tail: tail)
         case .if(let condition, let then, let otherwise):
@@ -175,6 +178,11 @@ struct FunctionUseCheck {
             self.visit(argument, owner)
         }
         if builtin.handsOn { self.checkEmitted(arguments, by: builtin) }
+    }
+
+    private mutating func note(_ function: FunctionBinding) {
+        self.emittable.note(function)
+        self.sendable.note(function)
     }
 
     private mutating func visitVariable(_ variable: Variable, _ owner: CodeOwner, at range: SourceRange) {
@@ -300,11 +308,14 @@ struct FunctionUseCheck {
     }
 
     private mutating func checkEmitted(_ values: [Expression], by builtin: Builtin) {
+        let isForActors = [.distributedActor, .become, .send, .sendAfter, .ask, .spawnActor, .distributeState].contains(
+            builtin
+        )
         for value in values {
-            guard let found = self.emittable.problem(with: value) else { continue }
+            guard let found = (isForActors ? self.sendable : self.emittable).problem(with: value) else { continue }
             self.diagnostics.error(
                 "cannot-travel",
-                "\(found.text), which \(builtin.name) can't hand on: only data travels",
+                "\(found.text), which \(builtin.name) can't hand on\(isForActors ? "" : ": only data travels")",
                 help: found.help,
                 at: found.range
             )

@@ -19,10 +19,18 @@ enum LetterText {
         }
         do throws(EvaluationError) {
             guard let question else {
-                return try ActorMessage(message, to: target, at: self.nowhere, in: &arena).content
+                return try ActorMessage(message, to: target, from: address.program, at: self.nowhere, in: &arena)
+                    .content
             }
-            return try ActorMessage(asking: target, message, for: .client(question), at: self.nowhere, in: &arena)
-                .content
+            return try ActorMessage(
+                asking: target,
+                message,
+                for: .client(question),
+                from: address.program,
+                at: self.nowhere,
+                in: &arena
+            )
+            .content
         } catch {
             // Programs are told which function it was.
             let reason = error.code.message.trimmingPrefix("!: ").trimmingPrefix("?: ")

@@ -83,6 +83,7 @@ enum ValueDocument {
     static func json(of value: Value) -> String {
         var buffer = ByteBuffer()
         var json = ValueJSON()
+        json.namesFunctions = true
         guard (try? json.append(value, to: &buffer)) != nil else { return "null" }
         return buffer.bytes.string
     }

@@ -8,6 +8,7 @@ internal import Platform
 /// Evaluates the top-level forms of a program, one after the other.
 struct ProgramEvaluation: ~Copyable {
     private let context: ProgramContext
+    private let program: Program
     private let forms: [TopLevelForm]
 
     /// For each form whether it needs actors: others only define what they use.
@@ -18,7 +19,8 @@ struct ProgramEvaluation: ~Copyable {
     /// Why the first of the jobs isn't among them that only the running program can define.
     private(set) var unplanned: ProgramProblem?
 
-    /// Invariants that whoever simulates the actors has.
+    /// Actors and supervisors that run, and invariants that whoever simulates them has.
+    private var knownActorCount = 0
     private var knownInvariantCount = 0
 
     /// Whether the program itself says when jobs are submitted.
@@ -33,6 +35,7 @@ struct ProgramEvaluation: ~Copyable {
             throw .refused([error.diagnostic])
         }
         self.needActors = program.needActors
+        self.program = program
         self.context = context
         self.submitsJobs = program.submitsJobs
         self.machine = Machine(
@@ -86,11 +89,11 @@ struct ProgramEvaluation: ~Copyable {
         let defined = self.machine.host.definedActors
         let invariants = self.context.isSimulated ? self.machine.host.definedInvariants : []
         let hasMore =
-            defined.count > self.context.actors.definitionCount || invariants.count > self.knownInvariantCount
+            defined.count > self.knownActorCount || invariants.count > self.knownInvariantCount
         guard hasMore else { return }
-        self.knownInvariantCount = invariants.count
+        (self.knownActorCount, self.knownInvariantCount) = (defined.count, invariants.count)
         do {
-            var definitions: [ActorDefinition] = []
+            var definitions = [self.machine.namedFunctions(of: self.program)]
             for actor in defined {
                 definitions.append(
                     try self.machine.actorDefinition(held: actor.options, name: actor.name, at: actor.range)

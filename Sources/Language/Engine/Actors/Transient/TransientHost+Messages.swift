@@ -61,7 +61,7 @@ extension TransientHost {
             if let key { try ValueCodec.encodeKey(key, into: &self.outbox) }
             let keyEnd = self.outbox.count
             let keyCount = keyEnd - start - LetterRow.headerBytes
-            try ValueCodec.encode(content, into: &self.outbox)
+            try ValueCodec.encodeNamingFunctions(content, into: &self.outbox)
             guard keyCount <= DataLimits.keyBytes, self.outbox.count - keyEnd <= ActorLimits.valueBytes else {
                 throw .tooLarge
             }

@@ -148,12 +148,12 @@ struct TransientHost: ~Copyable, MachineHost {
 
     private mutating func become(_ state: Value, at range: SourceRange) throws(EvaluationError) {
         let start = self.newState.count
-        guard (try? ValueCodec.encode(state, into: &self.newState)) != nil,
+        guard (try? ValueCodec.encodeNamingFunctions(state, into: &self.newState)) != nil,
             self.newState.count - start <= ActorLimits.valueBytes
         else {
             // The clause may catch it, and keep the state before.
             self.newState.truncate(to: start)
-            _ = try state.encoded(for: .become, "the state", at: range)
+            _ = try state.encodedForActors(by: .become, "the state", at: range)
             return
         }
         if start > 0 { self.newState.removeFirst(start) }

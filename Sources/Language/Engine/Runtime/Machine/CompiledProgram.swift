@@ -56,6 +56,10 @@ package final class CompiledProgram: Sendable {
     package let globalNames: [String]
     /// Where each of them is.
     let globalSlots: [String: Int]
+    /// The same names as values.
+    let globalTexts: [Value]
+    /// Globals that aren't in slots, and that messages and states may name.
+    let namedFunctions: [String: Value]
     /// Whether its functions return the same for the same arguments each time: they ask neither for the time nor for a new name.
     package let isRepeatable: Bool
 
@@ -78,6 +82,8 @@ package final class CompiledProgram: Sendable {
         self.references = parts.references
         self.globalNames = parts.globalNames
         self.globalSlots = Dictionary(uniqueKeysWithValues: zip(parts.globalNames, parts.globalNames.indices))
+        self.globalTexts = parts.globalTexts
+        self.namedFunctions = parts.namedFunctions
         self.stubs = parts.stubs
         self.isRepeatable = parts.isRepeatable
         unsafe self.code = .allocate(capacity: max(parts.code.count, 1))
@@ -119,6 +125,8 @@ struct ProgramParts {
     var tables: [ConnectorCall] = []
     var references: [DataReference] = []
     var globalNames: [String] = []
+    var globalTexts: [Value] = []
+    var namedFunctions: [String: Value] = [:]
     var stubs: [Builtin: FunctionIndex] = [:]
     var isRepeatable = true
     let memory: PermanentMemory

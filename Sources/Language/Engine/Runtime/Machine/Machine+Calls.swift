@@ -69,6 +69,10 @@ extension Machine where Host: ~Copyable {
         destination: Int
     ) throws(Code) {
         switch function.tag {
+        case .function where function.isOnlyName:
+            let found = try self.resolved(function)
+            unsafe self.stack[first - 1] = found
+            try self.callValue(found, at: first, count, destination: destination)
         case .function:
             let number = function.closureFunction
             let entry = unsafe self.program.entries[number]

@@ -28,7 +28,7 @@ extension Machine where Host: ~Copyable {
         return globals
     }
 
-    private func constant(_ value: Value, at range: SourceRange, depth: Int) throws(EvaluationError) -> Constant {
+    func constant(_ value: Value, at range: SourceRange, depth: Int) throws(EvaluationError) -> Constant {
         guard depth <= ValueWalk.depthLimit else {
             throw EvaluationError(
                 .invalidArgument(operation: "submit-job", reason: "a value is nested too deeply"),
@@ -51,6 +51,10 @@ extension Machine where Host: ~Copyable {
         case .builtin:
             guard let builtin = Builtin(rawValue: UInt16(truncatingIfNeeded: value.bits)) else { break }
             return .builtin(builtin)
+        case .function where value.isOnlyName:
+            let found: Value
+            do throws(Code) { found = try self.resolved(value) } catch { throw EvaluationError(error, at: range) }
+            return try self.constant(found, at: range, depth: depth + 1)
         case .function: return .function(try self.closure(value, at: range, depth: depth))
         case .handle:
             if let constant = self.host.constant(ofHandle: Int(value.bits)) { return constant }

@@ -6,7 +6,7 @@ extension Machine where Host: ~Copyable {
     mutating func performRarely(_ i: Instruction, _ registers: Registers) throws(Code) {
         switch i.opcode {
         case .loadGlobal: registers[i.a] = try self.loadGlobal(i.wide)
-        case .storeGlobal: unsafe self.globals[i.wide] = registers[i.a]
+        case .storeGlobal: try self.define(i.wide, as: registers[i.a])
         case .makeClosure: registers[i.a] = try self.workspace.makeClosure(i, registers)
         case .patchCapture: registers[i.a].closureCaptures[Int(i.b)] = registers[i.c]
         case .makeList:

@@ -1,5 +1,5 @@
 internal import CKernels
-internal import FluentSyntax
+package import FluentSyntax
 internal import JobPlan
 internal import RegularExpressions
 
@@ -21,7 +21,7 @@ extension ProgramCompiler {
         if case .function(let closure) = constant {
             let number = try self.declare(closure, scope: scope, selfGlobal: nil, at: range)
             function = number
-            value = try self.makeClosureValue(number)
+            value = try self.makeClosureValue(number, named: self.name(of: closure))
         } else {
             value = try self.makeValue(constant, scope: scope, at: range)
         }
@@ -64,11 +64,10 @@ extension ProgramCompiler {
     }
 
     /// A closure object without captured values.
-    mutating func makeClosureValue(_ function: Int) throws(CompilationError) -> Value {
-        let made = self.parts.memory.withArena { arena -> Value? in
-            guard let room = unsafe arena.allocate(Value.closureHeaderBytes) else { return nil }
-            unsafe room.storeBytes(of: UInt32(function), as: UInt32.self)
-            return Value(.function, bits: UInt64(UInt(bitPattern: room)), count: 0)
+    mutating func makeClosureValue(_ function: Int, named name: String? = nil) throws(CompilationError) -> Value {
+        let text = try name.map { name throws(CompilationError) in try self.makeText(.string, Array(name.utf8)) }
+        let made = self.parts.memory.withArena {
+            Value.closure(of: UInt32(function), named: text ?? .nil, capturing: 0, in: &$0)
         }
         guard let made else { throw Self.memoryExhausted }
         return made
@@ -99,10 +98,35 @@ extension ProgramCompiler {
             return index
         }
         let number = try self.declare(closure, scope: scope, selfGlobal: name, at: range)
-        let index = self.addConstant(try self.makeClosureValue(number), source: constant)
+        let index = self.addConstant(
+            try self.makeClosureValue(number, named: self.name(of: closure) ?? name),
+            source: constant
+        )
         self.constantFunctions[index] = number
         self.scopes[scope].compiled[name] = index
         return index
+    }
+
+    /// What a function is defined as that captures nothing: it keeps that name inside other values, and under other names.
+    private func name(of closure: Closure) -> String? {
+        closure.captured.isEmpty ? self.functionNames[closure.lambda.range] : nil
+    }
+
+    /// Adds functions that are found by their names, with the globals that they use; before all others.
+    package mutating func add(named globals: [String: Constant]) throws(CompilationError) {
+        let names = globals.keys.sorted()
+        for name in names {
+            guard case .function(let closure) = globals[name], closure.captured.isEmpty,
+                self.functionNames[closure.lambda.range] == nil || name == closure.lambda.name
+            else { continue }
+            self.functionNames[closure.lambda.range] = name
+        }
+        let scope = self.makeScope(globals)
+        for name in names {
+            guard let index = try self.global(name, scope: scope, at: FunctionBuilder.nowhere) else { continue }
+            self.parts.namedFunctions[name] = self.parts.constants[index]
+        }
+        try self.compilePending()
     }
 
     /// Whether names are in slots: at the top level of a program.
@@ -112,6 +136,7 @@ extension ProgramCompiler {
         if let known = self.globalSlots[name] { return known }
         let slot = self.globalSlots.count
         self.globalSlots[name] = slot
+        self.parts.globalTexts.append((try? self.makeText(.string, Array(name.utf8))) ?? .nil)
         return slot
     }
 

@@ -34,6 +34,8 @@ package struct ProgramCompiler {
     var constantFunctions: [Int: Int] = [:]
     var regexIndexes: [String: Int] = [:]
     var globalSlots: [String: Int] = [:]
+    /// What `define` calls the lambda at a place.
+    var functionNames: [SourceRange: String] = [:]
 
     package init() {
         self.addStubs()

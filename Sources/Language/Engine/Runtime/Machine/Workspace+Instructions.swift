@@ -44,10 +44,9 @@ extension Workspace {
 
     mutating func makeClosure(_ i: Instruction, _ registers: Registers) throws(Code) -> Value {
         let count = Int(i.extra)
-        let size = Value.closureHeaderBytes + count * MemoryLayout<Value>.stride
-        guard let room = unsafe self.arena.allocate(size) else { throw self.memoryLimit }
-        unsafe room.storeBytes(of: UInt32(i.b), as: UInt32.self)
-        let closure = Value(.function, bits: UInt64(UInt(bitPattern: room)), count: count)
+        guard let closure = Value.closure(of: UInt32(i.b), capturing: count, in: &self.arena) else {
+            throw self.memoryLimit
+        }
         closure.closureCaptures.copy(registers.slice(i.c, count))
         return closure
     }

@@ -19,7 +19,7 @@ extension Value {
             }
         case (.map, .map): try self.areEqualMaps(left, right, asKeys: asKeys, walk: &walk, depth: depth + 1)
         case (.set, .set): try self.areEqualSets(left, right, walk: &walk, depth: depth + 1)
-        case (.function, .function): self.areEqualFunctions(left, right)
+        case (.function, .function), (.function, .builtin), (.builtin, .function): self.areEqualFunctions(left, right)
         default: self.areEqualScalars(left, right, asKeys: asKeys)
         }
     }
@@ -52,8 +52,10 @@ extension Value {
         }
     }
 
-    /// Closures of one lambda that captured identical values.
+    /// Closures of one lambda that captured identical values; one that is only a name equals all of that name.
     private static func areEqualFunctions(_ left: Value, _ right: Value) -> Bool {
+        if left.isOnlyName || right.isOnlyName { return left.functionName == right.functionName }
+        guard left.rawTag == right.rawTag else { return false }
         if left.bits == right.bits { return true }
         guard left.count == right.count, left.closureFunction == right.closureFunction else { return false }
         let a = left.closureCaptures
@@ -162,20 +164,5 @@ extension Value {
             return index
         }
         return nil
-    }
-}
-
-/// A closure object: function index and padding to 16 bytes, then the captured values.
-extension Value {
-    static let closureHeaderBytes = 16
-
-    var closureFunction: Int {
-        Int(unsafe self.address.loadUnaligned(as: UInt32.self))
-    }
-
-    @inline(__always)
-    var closureCaptures: Elements {
-        let start = unsafe UnsafeMutableRawPointer(mutating: self.address) + Self.closureHeaderBytes
-        return unsafe Elements(start: start.assumingMemoryBound(to: Value.self), count: self.count)
     }
 }

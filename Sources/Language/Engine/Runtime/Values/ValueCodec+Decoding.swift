@@ -7,7 +7,7 @@ package enum ValueDecodingError: Error, Hashable, Sendable {
     case trailingBytes(offset: Int)
     /// Nested deeper than ``ValueWalk/depthLimit``.
     case tooDeep(offset: Int)
-    /// The fields of an aggregate state contradict each other.
+    /// The fields of an aggregate state contradict each other, or a text isn't the number or name that it stands for.
     case impossible(offset: Int)
     /// The arena is full.
     case outOfMemory
@@ -31,6 +31,9 @@ extension ValueCodec {
         guard bytes.count > 0 else { throw .truncated(offset: 0) }
         if let tag = decoder.textTag(bytes[0]) {
             return try decoder.makeText(tag, bytes.slice(1, bytes.count), in: &arena)
+        }
+        if bytes[0] == Mark.function {
+            return try decoder.function(decoder.makeText(.string, bytes.slice(1, bytes.count), in: &arena), in: &arena)
         }
         let value = try decoder.decode(in: &arena, depth: 0)
         guard decoder.offset == bytes.count else { throw .trailingBytes(offset: decoder.offset) }
@@ -70,6 +73,15 @@ private struct ValueDecoder {
         }
     }
 
+    @inline(never)
+    func function(_ name: Value, in arena: inout Arena) throws(ValueDecodingError) -> Value {
+        guard name.count > 0, name.text.string.utf8.elementsEqual(name.text.array) else {
+            throw .impossible(offset: self.offset)
+        }
+        guard let function = Value.function(named: name, in: &arena) else { throw .outOfMemory }
+        return function
+    }
+
     mutating func decode(in arena: inout Arena, depth: Int) throws(ValueDecodingError) -> Value {
         guard depth <= ValueWalk.depthLimit else { throw .tooDeep(offset: self.offset) }
         guard self.offset < self.bytes.count else { throw .truncated(offset: self.offset) }
@@ -85,6 +97,9 @@ private struct ValueDecoder {
         case ValueCodec.Mark.list: return try self.decodeElements(.list, perEntry: 1, in: &arena, depth: depth)
         case ValueCodec.Mark.map: return try self.decodeElements(.map, perEntry: 2, in: &arena, depth: depth)
         case ValueCodec.Mark.set: return try self.decodeElements(.set, perEntry: 1, in: &arena, depth: depth)
+        case ValueCodec.Mark.function:
+            let name = try self.decodeText(.string, in: &arena)
+            return try self.function(name, in: &arena)
         default: throw .unknownTag(mark, offset: self.offset - 1)
         }
     }

@@ -14,6 +14,7 @@
 /// | 0x0A | map: u32 LE count, then so many keys, each followed by its value     |
 /// | 0x0B | set: u32 LE count, then so many values                               |
 /// | 0x0C | integer beyond 64 bits: its digits, like a string                    |
+/// | 0x0D | function: its name, like a string; in messages and states of actors only |
 ///
 /// A *key* is the canonical form of a value: equal values, and no others, have equal bytes. Keywords become strings,
 /// integral floats integers, NaN has one bit pattern, maps and sets are sorted.
@@ -31,6 +32,7 @@ package enum ValueCodec {
         static let map: UInt8 = 10
         static let set: UInt8 = 11
         static let longInteger: UInt8 = 12
+        static let function: UInt8 = 13
     }
 
     /// Longest encoding that a walk may append; beyond it the value is refused.
@@ -48,6 +50,15 @@ package enum ValueCodec {
             var encoder = ValueEncoder(asKeys: false, walk: ValueWalk())
             try encoder.append(value, to: &buffer, isNested: false, depth: 0)
         }
+    }
+
+    /// Appends a message or a state of an actor, in which functions that have a name stand as that.
+    ///
+    /// - Throws: ``ValueWalkError``; the buffer then holds a part of the encoding that the caller truncates.
+    @inline(__always)
+    package static func encodeNamingFunctions(_ value: Value, into buffer: inout ByteBuffer) throws(ValueWalkError) {
+        var encoder = ValueEncoder(asKeys: false, namesFunctions: true, walk: ValueWalk())
+        try encoder.append(value, to: &buffer, isNested: false, depth: 0)
     }
 
     /// Appends the canonical form of a value.
@@ -103,6 +114,7 @@ package enum ValueCodec {
 /// One encoding of one value.
 struct ValueEncoder {
     let asKeys: Bool
+    var namesFunctions = false
     var walk: ValueWalk
 
     mutating func append(
@@ -129,8 +141,17 @@ struct ValueEncoder {
             }
         case .map: try self.appendGroups(value.pairs, by: 2, of: value, ValueCodec.Mark.map, to: &buffer, depth)
         case .set: try self.appendGroups(value.elements, by: 1, of: value, ValueCodec.Mark.set, to: &buffer, depth)
-        case .function, .regex, .builtin, .stream, .handle: throw .notStorable(value.tag)
+        case .function, .builtin: try self.append(function: value, to: &buffer, isNested)
+        case .regex, .stream, .handle: throw .notStorable(value.tag)
         }
+    }
+
+    @inline(never)
+    private func append(function: Value, to buffer: inout ByteBuffer, _ isNested: Bool) throws(ValueWalkError) {
+        guard self.namesFunctions, let name = function.functionName else { throw .notStorable(function.tag) }
+        buffer.append(ValueCodec.Mark.function)
+        if isNested { buffer.append(littleEndian: UInt32(name.utf8.count)) }
+        buffer.append(utf8: name)
     }
 
     private mutating func appendHeader(

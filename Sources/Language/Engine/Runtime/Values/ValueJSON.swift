@@ -7,6 +7,9 @@ internal import FluentSyntax
 package struct ValueJSON {
     private var text: ValueText
 
+    /// For people who look at actors: a function that has a name is `{"function":"square"}`.
+    package var namesFunctions = false
+
     package init(byteLimit: Int = .max, walk: ValueWalk = ValueWalk()) {
         self.text = ValueText(byteLimit: byteLimit, walk: walk)
     }
@@ -29,7 +32,12 @@ package struct ValueJSON {
         case .string, .symbol, .keyword: Self.appendString(value.text, to: &buffer)
         case .list, .set: try self.appendArray(value.elements, to: &buffer, depth: depth)
         case .map: try self.appendObject(value.pairs, to: &buffer, depth: depth)
-        case .function, .regex, .builtin, .stream, .handle: throw .notStorable(value.tag)
+        case .function:
+            guard self.namesFunctions, let name = value.closureName else { throw .notStorable(value.tag) }
+            buffer.append("{\"function\":")
+            Self.appendString(name, to: &buffer)
+            buffer.append(UInt8(ascii: "}"))
+        case .regex, .builtin, .stream, .handle: throw .notStorable(value.tag)
         }
     }
 

@@ -23,9 +23,6 @@ final class ProgramActors: Sendable {
         var system: ActorSystem?
         var types: [ActorType] = []
 
-        /// Supervisors as well.
-        var definitionCount = 0
-
         /// Whether they end with this run.
         var isHosting = false
     }
@@ -40,9 +37,6 @@ final class ProgramActors: Sendable {
     }
 
     var types: [ActorType] { self.running.withLock { $0.types } }
-
-    /// How many actors and supervisors run.
-    var definitionCount: Int { self.running.withLock { $0.definitionCount } }
 
     /// For whoever writes to actors, also to those of other programs.
     func client(in context: ProgramContext) throws(EvaluationError.Code) -> ActorClient {
@@ -68,7 +62,7 @@ final class ProgramActors: Sendable {
         )
         let client = try self.client(in: context)
         let system = self.running.withLock { running in
-            (running.types, running.definitionCount) = (actors.types, definitions.count)
+            running.types = actors.types
             return running.system
         }
         if let system { return try self.run(actors, in: system, for: client) }

@@ -34,10 +34,18 @@ extension ProgramHost {
             }
             return try self.value(of: address, at: range, in: &arena)
         case .send:
-            try self.send(try ActorMessage(arguments[1], to: arguments[0], at: range, in: &arena), at: range)
+            let message = try ActorMessage(arguments[1], to: arguments[0], from: actors.program, at: range, in: &arena)
+            try self.send(message, at: range)
         case .sendAfter:
             let delay = try ActorStep.Send.delay(arguments[0], at: range)
-            let message = try ActorMessage(arguments[2], to: arguments[1], by: builtin, at: range, in: &arena)
+            let message = try ActorMessage(
+                arguments[2],
+                to: arguments[1],
+                from: actors.program,
+                by: builtin,
+                at: range,
+                in: &arena
+            )
             try self.send(message, after: delay, at: range)
         case .ask: return try self.ask(arguments, at: range, in: &arena)
         case .discoverActors: return try self.discover(arguments[0], at: range, in: &arena)
@@ -198,6 +206,7 @@ extension ProgramHost {
                 asking: arguments[0],
                 arguments[1],
                 for: .client(question),
+                from: host.context.actors.program,
                 at: range,
                 in: &arena
             )

@@ -1,0 +1,69 @@
+package import FluentSyntax
+internal import JobPlan
+
+/// The functions that messages and states may name: all that the program defines, also those that no clause calls.
+extension Machine where Host: ~Copyable {
+    /// Those, with the globals that they use; a function is left out that uses one which is too large, or can't travel.
+    ///
+    /// - Parameter program: Has the functions whose `define` is still to be evaluated.
+    /// - Returns: One more of what ``CompiledActors`` are made of.
+    package func namedFunctions(of program: Program) -> ActorDefinition {
+        var written: [String: Lambda] = [:]
+        for form in program.forms {
+            if case .define(let name, let value) = form.kind, case .lambda(let lambda) = value.kind {
+                written[name] = lambda
+            }
+        }
+        var waiting = self.program.globalNames.filter { self.global($0)?.isFunction ?? (written[$0] != nil) }
+        var (values, users) = ([String: Constant](), [String: [String]]())
+        var (seen, refused) = (Set(waiting), [String]())
+        var bytesLeft = ActorLimits.namedFunctionBytes
+        while let name = waiting.popLast() {
+            let unevaluated = written[name].map { Constant.function(Closure(lambda: $0, captured: [], globals: [:])) }
+            guard let constant = self.global(name).map({ self.constant($0, within: &bytesLeft) }) ?? unevaluated else {
+                refused.append(name)
+                continue
+            }
+            values[name] = constant
+            for used in constant.closures.flatMap(\.reachableGlobalNames) {
+                users[used, default: []].append(name)
+                if seen.insert(used).inserted { waiting.append(used) }
+            }
+        }
+        while let name = refused.popLast() {
+            refused += (users[name] ?? []).filter { values.removeValue(forKey: $0) != nil }
+        }
+        return ActorDefinition(functions: values)
+    }
+
+    private func constant(_ value: Value, within bytesLeft: inout Int) -> Constant? {
+        var left = bytesLeft
+        guard value.travels(within: &left, depth: 0),
+            let constant = try? self.constant(value, at: SourceRange(start: 0, end: 0), depth: 0)
+        else { return nil }
+        // Code costs nothing: nodes have the text.
+        if !value.isFunction || value.count > 0 { bytesLeft = left }
+        return constant
+    }
+}
+
+extension Value {
+    /// Whether actors can have it as a constant of about so many bytes at most, which it uses up.
+    fileprivate func travels(within bytesLeft: inout Int, depth: Int) -> Bool {
+        let parts: Elements
+        switch self.tag {
+        case .list, .set: parts = self.elements
+        case .map: parts = self.pairs
+        case .function: parts = self.closureCaptures
+        case .stream: return false
+        case .handle: return self.dataForm != nil
+        case .builtin: return true
+        case .nil, .boolean, .integer, .longInteger, .float, .string, .symbol, .keyword, .regex:
+            bytesLeft -= self.count
+            return bytesLeft >= 0
+        }
+        bytesLeft -= parts.count * MemoryLayout<Value>.stride
+        return bytesLeft >= 0 && depth < ValueWalk.depthLimit
+            && (0..<parts.count).allSatisfy { parts[$0].travels(within: &bytesLeft, depth: depth + 1) }
+    }
+}

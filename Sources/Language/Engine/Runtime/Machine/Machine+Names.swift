@@ -1,0 +1,38 @@
+internal import FluentSyntax
+
+/// Functions that travel by their names.
+extension Machine where Host: ~Copyable {
+    /// Sets a global; a closure that has no name yet gets that of the global.
+    mutating func define(_ slot: Int, as value: Value) throws(Code) {
+        var value = value.isOnlyName ? self.function(calledLike: value) ?? value : value
+        if value.has(.function), value.closureName == nil {
+            let (number, name) = (UInt32(value.closureFunction), self.program.globalTexts[slot])
+            guard let named = Value.closure(of: number, named: name, capturing: value.count, in: &self.workspace.arena)
+            else { throw self.workspace.memoryLimit }
+            named.closureCaptures.copy(value.closureCaptures)
+            value = named
+        }
+        unsafe self.globals[slot] = value
+    }
+
+    /// What a function stands for that is only a name; nil where this program has none of that name.
+    func function(calledLike other: Value) -> Value? {
+        guard let name = other.functionName else { return nil }
+        if let defined = self.program.namedFunctions[name] ?? self.global(name) {
+            return defined.isFunction && !defined.isOnlyName ? defined : nil
+        }
+        return Builtin(name: name).map { Value(.builtin, bits: UInt64($0.rawValue)) }
+    }
+
+    @inline(never)
+    func resolved(_ function: Value) throws(Code) -> Value {
+        if let found = self.function(calledLike: function) { return found }
+        let advice =
+            "define it in this version of the program, before actors begin, and let it use at most "
+            + "\(MachineLimits.namedFunctionBytes >> 10) KiB of globals, and no job or connector"
+        throw .invalidArgument(
+            operation: "call",
+            reason: "no function is called \(function.functionName ?? "so"): \(advice)"
+        )
+    }
+}
