@@ -55,8 +55,8 @@ struct ActorReference {
             }
             let (program, type) = (fields.program.text.string, fields.type.text.string)
             self.target = .actor(ActorAddress(program: program, type: type, key: key))
-        } else if fields.reply.has(.integer), fields.client.has(.integer) {
-            self.target = .client(ActorQuestion(client: fields.client.integer, number: fields.reply.integer))
+        } else if let question = ActorQuestion(fields) {
+            self.target = .client(question)
         } else {
             return nil
         }
@@ -110,9 +110,15 @@ extension ActorAddress {
 
 extension ActorQuestion {
     /// Nil where the value is something else.
-    package init?(_ value: Value) {
-        guard case .client(let question)? = ActorReference(value)?.target else { return nil }
-        self = question
+    package init?(_ value: Value) { self.init(ActorReference.Fields(value)) }
+
+    @inline(__always)
+    init?(_ fields: ActorReference.Fields) {
+        guard fields.reply.has(.integer), fields.client.has(.integer), !(fields.type.isText && fields.program.isText)
+        else {
+            return nil
+        }
+        self.init(client: fields.client.integer, number: fields.reply.integer)
     }
 
     /// As programs have it; nil where the arena is full.

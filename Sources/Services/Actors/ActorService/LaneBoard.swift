@@ -19,8 +19,7 @@ final class LaneBoard: Sendable {
         /// The newest entry of the log that was looked at.
         var version: UInt64?
 
-        /// Questions of this process's own client, with the answers that it hasn't taken.
-        var answers: [ActorQuestion: ActorAnswer?] = [:]
+        var answers = ClientAnswers()
 
         /// Threads that sleep.
         var sleepers: [Int] = []

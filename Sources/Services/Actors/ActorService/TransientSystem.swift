@@ -42,9 +42,6 @@ package final class TransientSystem: Sendable {
     /// Rounds that a thread with other duties runs: enough for a question and what it causes next.
     private static let briefRounds = 4
 
-    /// Answers that the own client hasn't taken; further ones wait in the log.
-    private static let answersLimit = 100_000
-
     /// `whenFull` is called while the log has no room for what actors send.
     init(
         _ actors: CompiledActors,
@@ -137,23 +134,34 @@ package final class TransientSystem: Sendable {
         guard let question else { return self.board.change { $0.schedule.add(row, to: lane) } }
         // Whoever asks mostly waits next, and has time to run the clause.
         self.runBriefly { state in
-            if state.answers.count < Self.answersLimit { state.answers[question] = .some(nil) }
+            state.answers.expect(question)
             state.schedule.add(row, to: lane)
         }
     }
 
+    package var laneCount: Int { self.lanes.count }
+
+    /// The same for the row of a plain letter.
+    ///
+    /// - Returns: False, and nothing is sent, while the client has to wait.
+    package func offer(_ row: Bytes, to lane: Int) -> Bool { self.board.change { $0.schedule.offer(row, to: lane) } }
+
+    package func offer(_ row: Bytes, to lane: Int, asking question: ActorQuestion) -> Bool {
+        var isTaken = false
+        self.runBriefly { state in
+            isTaken = state.schedule.offer(row, to: lane)
+            if isTaken { state.answers.expect(question) }
+        }
+        return isTaken
+    }
+
     /// Nil where it hasn't come, or comes through the log.
     package func takeAnswer(to question: ActorQuestion) -> ActorAnswer? {
-        self.board.state.withLock { state in
-            guard let place = state.answers.index(forKey: question), state.answers.values[place] != nil else {
-                return nil
-            }
-            return state.answers.remove(at: place).value
-        }
+        self.board.state.withLock { $0.answers.take(question) }
     }
 
     /// The answer has come through the log.
-    package func forget(_ question: ActorQuestion) { self.board.state.withLock { $0.answers[question] = nil } }
+    package func forget(_ question: ActorQuestion) { self.board.state.withLock { $0.answers.forget(question) } }
 
     // MARK: Rounds
 
@@ -230,7 +238,8 @@ package final class TransientSystem: Sendable {
         }
         if let sleeper { self.board.wakeups[sleeper].signal() }
         if isSooner { self.board.timer.signal() }
-        if hasAnswers { self.client.withLock { $0 }?.signal() }
+        // A brief round for a client is run by that client, or by a node, which has none.
+        if hasAnswers, !taken.isBrief { self.client.withLock { $0 }?.signal() }
         return next
     }
 
@@ -261,12 +270,8 @@ package final class TransientSystem: Sendable {
         case .node(let node, let batch): self.link(.send(batch, to: node), &state)
         case .write(let operations): self.writer.add(operations)
         case .answer(let question, let answer):
-            guard let place = state.answers.index(forKey: question) else {
-                self.writer.add(question.operations(giving: answer, in: self.program))
-                return false
-            }
-            state.answers.values[place] = state.answers.values[place] ?? answer
-            return true
+            if state.answers.add(answer, to: question) { return true }
+            self.writer.add(question.operations(giving: answer, in: self.program))
         case .line, .span, .commit: break
         }
         return false

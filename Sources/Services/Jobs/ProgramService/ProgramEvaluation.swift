@@ -106,6 +106,7 @@ struct ProgramEvaluation: ~Copyable {
                 )
             }
             try self.context.actors.use(definitions, conditions, in: self.context)
+            if let local = self.context.actors.makeLocalActors() { self.machine.host.localActors.append(local) }
         } catch let error as EvaluationError {
             throw self.problem(error)
         } catch let error as CompilationError {

@@ -43,6 +43,9 @@ struct ProgramHost: ~Copyable, MachineHost {
     var watches: [MapWatch] = []
     var questions = AskedQuestions()
 
+    /// The last one knows all types; values of the program point at the texts of the others.
+    var localActors: [LocalActors] = []
+
     /// Messages that have carried the trace of the program.
     var tracedCount = 0
 
@@ -160,6 +163,7 @@ struct ProgramHost: ~Copyable, MachineHost {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
+        if let value = try unsafe self.performLocally(builtin, arguments, at: range, in: &arena) { return value }
         let arguments = unsafe Array(arguments)
         if self.isPlanning, builtin.isOutput { return .nil }
         try self.checkMayPerform(builtin, at: range)

@@ -47,7 +47,7 @@ struct ActorCells {
         return nil
     }
 
-    func slot(of actor: TransientID) -> Int? { actor.key.withBytes { self.slot(of: ActorName(actor.type, $0)) } }
+    func slot(of actor: TransientID) -> Int? { actor.withName { self.slot(of: $0) } }
 
     /// For an actor that isn't there.
     mutating func insert(_ actor: TransientID, state: [UInt8]) {
@@ -55,8 +55,7 @@ struct ActorCells {
             let old = exchange(&self.slots, with: Array(repeating: Cell(), count: 2 * self.slots.count))
             for cell in old where !cell.isFree { self.place(cell) }
         }
-        let hash = actor.key.withBytes { ActorName(actor.type, $0).hash }
-        self.place(Cell(key: actor.key, state: state, hash: hash, type: UInt16(actor.type)))
+        self.place(Cell(key: actor.key, state: state, hash: actor.nameHash, type: UInt16(actor.type)))
         self.count += 1
         self.byteCount += actor.key.count + state.count + Self.overheadBytes
     }

@@ -12,8 +12,8 @@ extension ActorLane {
     /// - Returns: Nil where nothing is left to be done.
     package mutating func give(_ content: [UInt8], to actor: TransientID, isTraced: Bool) -> ClauseOutcome? {
         guard let slot = self.cells.slot(of: actor) else { return nil }
-        return actor.key.withBytes { key in
-            content.withBytes { self.call(slot, ActorName(actor.type, key), $0, isTraced: isTraced) }
+        return actor.withName { name in
+            content.withBytes { self.call(slot, name, $0, isTraced: isTraced) }
         }
     }
 
@@ -94,7 +94,9 @@ extension ActorLane {
 
     @inline(__always)
     private mutating func end(_ slot: Int, isTaken: Bool, since steps: Int) -> ClauseOutcome? {
-        let byteCount = self.machine.workspace.arena.usedBytes &+ self.machine.host.outbox.count
+        let byteCount =
+            self.machine.workspace.arena.usedBytes &+ self.machine.host.letters.rows.count
+            &+ self.machine.host.answerBytes
         self.stepsLeft &-= Self.letterSteps &+ steps &- self.machine.workspace.allStepsLeft &+ byteCount >> 4
         let state = self.machine.host.newState.bytes
         if state.count > 0 {
@@ -104,7 +106,8 @@ extension ActorLane {
             self.cells.setState(state, at: slot)
         }
         guard isTaken, self.machine.host.isPlain else { return .ended(self.machine.host.takeDeeds(isTaken: isTaken)) }
-        self.send(self.machine.host.outbox.bytes)
+        self.send(self.machine.host.letters.rows.bytes)
+        if !self.machine.host.answers.isEmpty { self.answers += self.machine.host.answers }
         return nil
     }
 

@@ -52,6 +52,9 @@ package struct ActorLane: ~Copyable {
     private var forNodes: [(node: UInt32, rows: [UInt8])] = []
     private var hasBatches = false
 
+    /// Of plain clauses.
+    var answers: [ClientAnswer] = []
+
     /// Messages that clauses were given.
     package internal(set) var messageCount = 0
     var stepsLeft = 0
@@ -165,7 +168,7 @@ package struct ActorLane: ~Copyable {
         while position < rows.count {
             let row = LetterRow(at: position, of: rows)
             position &+= row.bytes.count
-            let isSpawned = self.machine.host.types[row.name.type].placement == .anywhere
+            let isSpawned = self.machine.host.letters.types[row.name.type].placement == .anywhere
             // This node refuses what is for one that is down.
             if let node = self.homes.node(of: row.name, isSpawned: isSpawned), node != self.homes.itself {
                 self.send(row, to: node)
@@ -200,6 +203,13 @@ package struct ActorLane: ~Copyable {
         }
         for (node, rows) in self.forNodes { forNode(node, rows) }
         self.forNodes.removeAll(keepingCapacity: true)
+    }
+
+    /// Hands on what plain clauses have answered to clients.
+    package mutating func takeAnswers(_ body: (ClientAnswer) -> Void) {
+        guard !self.answers.isEmpty else { return }
+        for answer in self.answers { body(answer) }
+        self.answers.removeAll(keepingCapacity: true)
     }
 
     /// Empties the queue, for whoever chooses another order.

@@ -51,9 +51,7 @@ package struct TransientHomes: Hashable, Sendable {
 
     /// Nil where it is down.
     package func node(of actor: TransientID, _ types: [ActorType]) -> UInt32? {
-        actor.key.withBytes {
-            self.node(of: ActorName(actor.type, $0), isSpawned: types[actor.type].placement == .anywhere)
-        }
+        actor.withName { self.node(of: $0, isSpawned: types[actor.type].placement == .anywhere) }
     }
 
     @inline(__always)

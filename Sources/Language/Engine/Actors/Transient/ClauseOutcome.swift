@@ -1,7 +1,9 @@
 package import FluentSyntax
 
 /// How far the clause of an actor has come that isn't durable.
-package enum ClauseOutcome {
+///
+/// Indirect: most clauses have none, and that shall be one word.
+package indirect enum ClauseOutcome {
     /// Its new state is kept already.
     case ended(ClauseDeeds)
 
@@ -12,11 +14,18 @@ package enum ClauseOutcome {
 
 /// What a clause has done since it began, or last waited, and what is still to be carried out.
 package struct ClauseDeeds {
-    /// Everything but its plain messages to actors that aren't durable.
+    /// Everything but its plain messages to actors that aren't durable, and answers to clients.
     package let step: ActorStep
 
-    /// Those, as a batch.
+    /// Those messages, as a batch.
     package let rows: [UInt8]
+    package let answers: [ClientAnswer]
+}
+
+/// What a clause has answered to somebody who is no actor.
+package struct ClientAnswer: Sendable {
+    package let question: ActorQuestion
+    package let content: [UInt8]
 }
 
 /// What a clause can't go on without.

@@ -5,12 +5,17 @@ extension TransientHost {
     /// The ``ActorQuestion/client`` of what `?` gives here.
     private static var client: Int64 { -2 }
 
+    @inline(__always)
     func checkLoad(at range: SourceRange) throws(EvaluationError) {
-        guard self.world.isOverloaded else { return }
+        if self.world.isOverloaded { throw Self.overload(at: range) }
+    }
+
+    @inline(never)
+    private static func overload(at range: SourceRange) -> EvaluationError {
         let message =
             "overloaded: \(ActorLimits.waitingBytes >> 20) MiB of messages wait on this node; send no faster than "
             + "actors work: ask one of them now and then, and await its answer"
-        throw EvaluationError(.host(message: message), at: range)
+        return EvaluationError(.host(message: message), at: range)
     }
 
     func checkTimers(at range: SourceRange) throws(EvaluationError) {
@@ -19,15 +24,6 @@ extension TransientHost {
             "can't set a timer: those of this node take \(ActorLimits.transientBytes >> 30) GiB; set the next one of an "
             + "actor when the last has come"
         throw EvaluationError(.host(message: message), at: range)
-    }
-
-    /// The type of an actor that this program has in memory.
-    @inline(__always)
-    private func transientType(of target: ActorReference.Fields) -> Int? {
-        guard target.program.isText, Bytes.areEqual(target.program.text, self.programName.text),
-            let type = self.type(called: target.type), !self.types[type].isDurable
-        else { return nil }
-        return type
     }
 
     /// - Returns: False where ``base`` has to send it, or to say what is wrong.
@@ -39,7 +35,9 @@ extension TransientHost {
     ) throws(EvaluationError) -> Bool {
         let fields = ActorReference.Fields(target)
         if fields.reply.has(.nil) { try self.checkLoad(at: range) }
-        guard !self.isTraced, let type = self.transientType(of: fields),
+        guard !self.isTraced else { return false }
+        if let question = ActorQuestion(fields) { return try self.answer(question, with: message, at: range) }
+        guard let type = self.letters.transientType(of: fields),
             let content = ActorMessage.content(message, forActor: fields, in: &arena)
         else { return false }
         return try self.post(content, to: type, fields.key, by: .send, at: range)
@@ -53,25 +51,39 @@ extension TransientHost {
         by builtin: Builtin,
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
-        guard self.sendCount < ActorLimits.effects, self.outbox.count < ActorLimits.effectBytes else {
-            throw ActorHost.tooManyEffects(builtin, at: range)
-        }
-        let start = LetterRow.begin(in: &self.outbox)
-        do throws(ValueWalkError) {
-            if let key { try ValueCodec.encodeKey(key, into: &self.outbox) }
-            let keyEnd = self.outbox.count
-            let keyCount = keyEnd - start - LetterRow.headerBytes
-            try ValueCodec.encodeNamingFunctions(content, into: &self.outbox)
-            guard keyCount <= DataLimits.keyBytes, self.outbox.count - keyEnd <= ActorLimits.valueBytes else {
-                throw .tooLarge
-            }
-            LetterRow.end(at: start, type, keyCount, isSignal: false, in: &self.outbox)
-        } catch {
-            self.outbox.truncate(to: start)
-            return false
-        }
+        try self.checkCount(builtin, at: range)
+        guard self.letters.append(content, to: type, key) else { return false }
         self.sendCount &+= 1
         return true
+    }
+
+    private mutating func answer(
+        _ question: ActorQuestion,
+        with value: Value,
+        at range: SourceRange
+    ) throws(EvaluationError) -> Bool {
+        try self.checkCount(.send, at: range)
+        // The room behind the letters is at hand.
+        let start = self.letters.rows.count
+        defer { self.letters.rows.truncate(to: start) }
+        guard (try? ValueCodec.encodeNamingFunctions(value, into: &self.letters.rows)) != nil,
+            self.letters.rows.count - start <= ActorLimits.valueBytes
+        else { return false }
+        self.answers.append(
+            ClientAnswer(question: question, content: self.letters.rows.slice(start, self.letters.rows.count).array)
+        )
+        self.answerBytes += self.letters.rows.count - start
+        self.sendCount &+= 1
+        return true
+    }
+
+    @inline(__always)
+    private func checkCount(_ builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
+        guard self.sendCount < ActorLimits.effects,
+            self.letters.rows.count &+ self.answerBytes < ActorLimits.effectBytes
+        else {
+            throw ActorHost.tooManyEffects(builtin, at: range)
+        }
     }
 
     /// - Returns: The question, for `await`.
@@ -82,13 +94,13 @@ extension TransientHost {
     ) throws(EvaluationError) -> Value {
         try self.checkLoad(at: range)
         self.lastQuestion += 1
-        let (number, start) = (self.lastQuestion, self.outbox.count)
+        let (number, start) = (self.lastQuestion, self.letters.rows.count)
         let fields = ActorReference.Fields(unsafe arguments[0])
-        if !self.isTraced, fields.reply.has(.nil), let type = self.transientType(of: fields),
+        if !self.isTraced, fields.reply.has(.nil), let type = self.letters.transientType(of: fields),
             let content = self.content(asking: unsafe arguments[1], number, in: &arena),
             try self.post(content, to: type, fields.key, by: .ask, at: range)
         {
-            self.questions[number] = .some(LetterRow(at: start, of: self.outbox.bytes).name.id)
+            self.questions[number] = .some(LetterRow(at: start, of: self.letters.rows.bytes).name.id)
         } else {
             self.useBase()
             self.base.question = number
@@ -106,8 +118,8 @@ extension TransientHost {
         guard let key = self.ownKey(in: &arena) else { return nil }
         return ActorMessage.content(asking: message, in: &arena) { request, arena in
             ActorReference.value(
-                self.types[self.type].name,
-                of: self.programName,
+                self.letters.types[self.type].name,
+                of: self.letters.programName,
                 key: self.key.count == 0 ? nil : key,
                 askingFor: request,
                 question: number,

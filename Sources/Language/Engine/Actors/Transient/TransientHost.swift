@@ -16,10 +16,8 @@ struct TransientHost: ~Copyable, MachineHost {
 
     let program: String
 
-    /// Has the texts of ``programName`` and ``types``.
-    private var texts: Arena
-    let programName: Value
-    let types: [(name: Value, placement: ActorPlacement, isDurable: Bool)]
+    /// Its rows are those of the clause that runs.
+    var letters: LetterWriter
 
     // The clause that runs.
     private(set) var type = 0
@@ -32,8 +30,11 @@ struct TransientHost: ~Copyable, MachineHost {
     /// Empty where it is as it was.
     private(set) var newState = ByteBuffer()
 
-    /// Rows of letters.
-    var outbox = ByteBuffer()
+    /// What it has answered to clients.
+    var answers: [ClientAnswer] = []
+    var answerBytes = 0
+
+    /// Letters and answers.
     var sendCount = 0
 
     /// Whether ``base`` has done something since the clause began, or last waited.
@@ -50,12 +51,9 @@ struct TransientHost: ~Copyable, MachineHost {
     private static var keptBytes: Int { 64 << 10 }
 
     init(_ actors: CompiledActors, program: String) {
-        var texts = Arena(limitBytes: .max, firstBytes: 256)
         self.base = ActorHost(actors)
         self.program = program
-        self.programName = texts.makeText(.string, utf8: program) ?? .nil
-        self.types = actors.types.map { (texts.makeText(.string, utf8: $0.name) ?? .nil, $0.placement, $0.isDurable) }
-        self.texts = texts
+        self.letters = LetterWriter(actors.types, program: program)
         self.key = Value(.string, lasting: "").text
     }
 
@@ -64,14 +62,15 @@ struct TransientHost: ~Copyable, MachineHost {
     mutating func begin(_ type: Int, key: Bytes, state: Value, isTraced: Bool) {
         (self.type, self.key, self.state, self.isTraced) = (type, key, state, isTraced)
         self.newState.removeAll(capacityLimit: Self.keptBytes)
-        self.outbox.removeAll(capacityLimit: Self.keptBytes)
-        (self.sendCount, self.hasUsedBase, self.stops) = (0, false, false)
+        self.letters.rows.removeAll(capacityLimit: Self.keptBytes)
+        if !self.answers.isEmpty { self.answers.removeAll(keepingCapacity: self.answers.count == 1) }
+        (self.sendCount, self.answerBytes, self.hasUsedBase, self.stops) = (0, 0, false, false)
         self.transaction = TransactionProgress()
         if !self.questions.isEmpty { self.questions.removeAll(keepingCapacity: self.questions.count == 1) }
         if !self.base.namedData.isEmpty { self.base.namedData = [] }
     }
 
-    /// Whether the clause has done nothing but to change its state, and to fill ``outbox``.
+    /// Whether the clause has done nothing but to change its state, to write letters and to answer.
     @inline(__always)
     var isPlain: Bool { !self.hasUsedBase && !self.stops }
 
@@ -79,9 +78,9 @@ struct TransientHost: ~Copyable, MachineHost {
         var step = self.hasUsedBase ? self.base.takeStep(isTaken: isTaken) : ActorStep(isTaken: isTaken)
         self.stops = self.stops || step.stops
         step.stops = self.stops
-        defer { self.outbox.removeAll() }
-        (self.sendCount, self.hasUsedBase) = (0, false)
-        return ClauseDeeds(step: step, rows: self.outbox.bytes.array)
+        defer { self.letters.rows.removeAll() }
+        (self.sendCount, self.answerBytes, self.hasUsedBase) = (0, 0, false)
+        return ClauseDeeds(step: step, rows: self.letters.rows.bytes.array, answers: exchange(&self.answers, with: []))
     }
 
     var isSuspending: Bool { self.wait != nil }
@@ -115,8 +114,8 @@ struct TransientHost: ~Copyable, MachineHost {
         case .state: return self.state
         case .now: return Value(self.world.millisecondsSince1970)
         case .groupKey: value = self.ownKey(in: &arena)
-        case .selfAddress: value = self.ownKey(in: &arena).flatMap { self.reference(self.type, $0, in: &arena) }
-        case .actorAddress: value = unsafe self.reference(arguments, in: &arena)
+        case .selfAddress: value = self.ownKey(in: &arena).flatMap { self.letters.reference(self.type, $0, in: &arena) }
+        case .actorAddress: value = unsafe self.letters.reference(arguments, in: &arena)
         case .become:
             try self.become(unsafe arguments[0], at: range)
             return .nil
@@ -159,36 +158,9 @@ struct TransientHost: ~Copyable, MachineHost {
         if start > 0 { self.newState.removeFirst(start) }
     }
 
-    // MARK: Actors as values
-
     /// Nil where the arena is full.
     @inline(__always)
     func ownKey(in arena: inout Arena) -> Value? {
         self.key.count == 0 ? Value.nil : try? ValueCodec.decode(self.key, in: &arena, text: .borrowed)
-    }
-
-    @inline(__always)
-    private func reference(_ type: Int, _ key: Value, in arena: inout Arena) -> Value? {
-        ActorReference.value(self.types[type].name, of: self.programName, key: key.has(.nil) ? nil : key, in: &arena)
-    }
-
-    /// `(actor TYPE KEY)`; nil where the key isn't in its canonical form for sure, or something is wrong.
-    private func reference(_ arguments: UnsafeBufferPointer<Value>, in arena: inout Arena) -> Value? {
-        guard let type = self.type(called: unsafe arguments[0]) else { return nil }
-        let key = unsafe arguments.count > 1 ? arguments[1] : .nil
-        let isShort = key.has(.string) && key.count + self.types[type].name.count + 1 < DataLimits.keyBytes
-        let fits =
-            switch self.types[type].placement {
-            case .singleton: key.has(.nil)
-            case .keyed: key.has(.integer) || isShort
-            case .anywhere: false
-            }
-        return fits ? self.reference(type, key, in: &arena) : nil
-    }
-
-    @inline(__always)
-    func type(called name: Value) -> Int? {
-        guard name.isText else { return nil }
-        return self.types.firstIndex { Bytes.areEqual($0.name.text, name.text) }
     }
 }

@@ -6,7 +6,27 @@ package struct TransientID: Hashable, Sendable {
     /// As ``ActorAddress/key``; empty where a type has one actor.
     package let key: [UInt8]
 
-    package init(type: Int, key: [UInt8]) { (self.type, self.key) = (type, key) }
+    /// That of its ``ActorName``: the hashing of the standard library takes a key byte by byte.
+    let nameHash: UInt32
+
+    package init(type: Int, key: [UInt8]) { self = key.withBytes { Self(key, ActorName(type, $0)) } }
+
+    fileprivate init(_ key: [UInt8], _ name: ActorName) {
+        (self.type, self.key, self.nameHash) = (name.type, key, name.hash)
+    }
+
+    package static func == (left: Self, right: Self) -> Bool {
+        left.nameHash == right.nameHash && left.type == right.type
+            && left.key.withBytes { key in right.key.withBytes { Bytes.areEqual(key, $0) } }
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(self.nameHash) }
+
+    /// The name is valid inside `body`.
+    @inline(__always)
+    func withName<Result>(_ body: (ActorName) -> Result) -> Result {
+        self.key.withBytes { body(ActorName(self.type, $0, hash: self.nameHash)) }
+    }
 
     /// Nil for an actor that is durable, or of another program.
     package init?(_ address: ActorAddress, of program: String, _ types: [ActorType]) {
@@ -21,7 +41,7 @@ package struct TransientID: Hashable, Sendable {
     }
 
     /// The lane that runs it, on a node that has so many.
-    package func lane(of count: Int) -> Int { self.key.withBytes { ActorName(self.type, $0).lane(of: count) } }
+    package func lane(of count: Int) -> Int { self.withName { $0.lane(of: count) } }
 }
 
 /// The same with a key that somebody else keeps: what is looked up for each message.
@@ -41,7 +61,7 @@ struct ActorName {
         self.init(type, key, hash: UInt32(truncatingIfNeeded: mixed >> 32))
     }
 
-    var id: TransientID { TransientID(type: self.type, key: self.key.array) }
+    var id: TransientID { TransientID(self.key.array, self) }
 
     @inline(__always)
     func lane(of count: Int) -> Int { (Int(self.hash & 0xFFFF) &* count) >> 16 }

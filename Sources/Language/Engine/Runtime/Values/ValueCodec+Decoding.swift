@@ -63,6 +63,7 @@ private struct ValueDecoder {
         }
     }
 
+    @inline(__always)
     func makeText(_ tag: Value.Tag, _ slice: Bytes, in arena: inout Arena) throws(ValueDecodingError) -> Value {
         if tag == .longInteger, !LongInteger.isCanonical(slice) { throw .impossible(offset: self.offset) }
         switch self.text {
@@ -82,6 +83,8 @@ private struct ValueDecoder {
         return function
     }
 
+    /// Only collections cost a call.
+    @inline(__always)
     mutating func decode(in arena: inout Arena, depth: Int) throws(ValueDecodingError) -> Value {
         guard depth <= ValueWalk.depthLimit else { throw .tooDeep(offset: self.offset) }
         guard self.offset < self.bytes.count else { throw .truncated(offset: self.offset) }
@@ -104,6 +107,7 @@ private struct ValueDecoder {
         }
     }
 
+    @inline(__always)
     private mutating func number<Number: FixedWidthInteger & BitwiseCopyable>(
         _ type: Number.Type
     ) throws(ValueDecodingError) -> Number {
@@ -113,6 +117,7 @@ private struct ValueDecoder {
         return self.bytes.littleEndian(Number.self, at: self.offset)
     }
 
+    @inline(__always)
     private mutating func decodeText(_ tag: Value.Tag, in arena: inout Arena) throws(ValueDecodingError) -> Value {
         let count = Int(try self.number(UInt32.self))
         guard count <= self.bytes.count - self.offset else { throw .truncated(offset: self.offset) }
@@ -120,6 +125,7 @@ private struct ValueDecoder {
         return try self.makeText(tag, self.bytes.slice(self.offset, self.offset + count), in: &arena)
     }
 
+    @inline(never)
     private mutating func decodeElements(
         _ tag: Value.Tag,
         perEntry: Int,

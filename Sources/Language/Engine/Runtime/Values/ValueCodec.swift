@@ -69,6 +69,9 @@ package enum ValueCodec {
         if value.isTextKey {
             buffer.append(Mark.string)
             buffer.append(value.text)
+        } else if value.has(.integer) {
+            buffer.append(Mark.integer)
+            buffer.append(littleEndian: value.bits)
         } else {
             var walk = ValueWalk()
             try self.encodeKey(value, into: &buffer, walk: &walk)
@@ -128,22 +131,38 @@ struct ValueEncoder {
         case .boolean: buffer.append(value.bits == 0 ? ValueCodec.Mark.false : ValueCodec.Mark.true)
         case .integer: self.append(number: value.bits, mark: ValueCodec.Mark.integer, to: &buffer)
         case .float: self.append(float: value.float, to: &buffer)
-        case .string: try self.append(value.text, mark: ValueCodec.Mark.string, to: &buffer, isNested)
-        case .keyword:
-            let mark = self.asKeys ? ValueCodec.Mark.string : ValueCodec.Mark.keyword
-            try self.append(value.text, mark: mark, to: &buffer, isNested)
-        case .symbol: try self.append(value.text, mark: ValueCodec.Mark.symbol, to: &buffer, isNested)
+        case .string, .keyword, .symbol:
+            try self.append(value.text, mark: self.mark(ofText: value), to: &buffer, isNested)
         case .longInteger: try self.append(value.text, mark: ValueCodec.Mark.longInteger, to: &buffer, isNested)
         case .list:
             try self.appendHeader(value, ValueCodec.Mark.list, to: &buffer, depth: depth)
-            for index in 0..<value.count {
-                try self.append(value.elements[index], to: &buffer, isNested: true, depth: depth + 1)
-            }
+            try self.append(value.elements, to: &buffer, depth: depth + 1)
         case .map: try self.appendGroups(value.pairs, by: 2, of: value, ValueCodec.Mark.map, to: &buffer, depth)
         case .set: try self.appendGroups(value.elements, by: 1, of: value, ValueCodec.Mark.set, to: &buffer, depth)
         case .function, .builtin: try self.append(function: value, to: &buffer, isNested)
         case .regex, .stream, .handle: throw .notStorable(value.tag)
         }
+    }
+
+    /// Integers and texts, which most elements are, cost no call.
+    @inline(__always)
+    private mutating func append(_ values: Elements, to buffer: inout ByteBuffer, depth: Int) throws(ValueWalkError) {
+        for index in 0..<values.count {
+            let value = values[index]
+            if value.has(.integer) {
+                self.append(number: value.bits, mark: ValueCodec.Mark.integer, to: &buffer)
+            } else if value.isText {
+                try self.append(value.text, mark: self.mark(ofText: value), to: &buffer, true)
+            } else {
+                try self.append(value, to: &buffer, isNested: true, depth: depth)
+            }
+        }
+    }
+
+    @inline(__always)
+    private func mark(ofText value: Value) -> UInt8 {
+        if value.has(.symbol) { return ValueCodec.Mark.symbol }
+        return value.has(.string) || self.asKeys ? ValueCodec.Mark.string : ValueCodec.Mark.keyword
     }
 
     @inline(never)
@@ -168,6 +187,7 @@ struct ValueEncoder {
         buffer.append(littleEndian: count)
     }
 
+    @inline(__always)
     private func append(number bits: UInt64, mark: UInt8, to buffer: inout ByteBuffer) {
         buffer.append(mark)
         buffer.append(littleEndian: bits)
@@ -182,6 +202,7 @@ struct ValueEncoder {
         }
     }
 
+    @inline(__always)
     private func append(
         _ text: Bytes,
         mark: UInt8,
@@ -206,12 +227,17 @@ struct ValueEncoder {
         _ depth: Int
     ) throws(ValueWalkError) {
         try self.appendHeader(collection, mark, to: &buffer, depth: depth)
-        guard self.asKeys else {
-            for index in 0..<values.count {
-                try self.append(values[index], to: &buffer, isNested: true, depth: depth + 1)
-            }
-            return
-        }
+        guard self.asKeys else { return try self.append(values, to: &buffer, depth: depth + 1) }
+        try self.appendSorted(values, by: size, to: &buffer, depth)
+    }
+
+    @inline(never)
+    private mutating func appendSorted(
+        _ values: Elements,
+        by size: Int,
+        to buffer: inout ByteBuffer,
+        _ depth: Int
+    ) throws(ValueWalkError) {
         var groups = ByteBuffer()
         var ends: [Int] = [0]
         for index in 0..<values.count {

@@ -1,4 +1,4 @@
-internal import Engine
+package import Engine
 
 /// Decides which lane of a program has its next round, and keeps what comes for lanes meanwhile.
 ///
@@ -77,6 +77,19 @@ package struct LaneSchedule: Sendable {
         } else {
             self.lanes[lane].batches.append(batch)
         }
+    }
+
+    /// Adds a letter of the top level, unless that has to wait.
+    package mutating func offer(_ row: Bytes, to lane: Int) -> Bool {
+        guard !self.isCrowded else { return false }
+        self.queuedBytes += row.count
+        let last = self.lanes[lane].batches.count - 1
+        if last >= 0, self.lanes[lane].batches[last].count < Self.shortBytes {
+            unsafe self.lanes[lane].batches[last].append(contentsOf: row.buffer)
+        } else {
+            self.lanes[lane].batches.append(row.array)
+        }
+        return true
     }
 
     /// Those that a lane doesn't have yet when it has had so many rounds: one may be taken, and not begun.

@@ -9,10 +9,10 @@ final class Resident {
     enum Hold {
         /// It isn't here, and may be soon: whoever spawns it, or the news that it is this node's, can be overtaken.
         case expected(until: Int64)
-        case waiting(Waiting)
+        indirect case waiting(Waiting)
 
         /// Its clause has failed, and its supervisor decides.
-        case judged(Judgement)
+        indirect case judged(Judgement)
     }
 
     /// A message that a clause works on.

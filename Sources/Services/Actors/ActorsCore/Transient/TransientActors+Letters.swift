@@ -142,6 +142,7 @@ extension TransientActors {
             }
             self.send(send.message, envelope ?? Envelope(), after: send.delayMilliseconds)
         }
+        for answer in deeds.answers { self.effects.append(.answer(answer.question, .value(answer.content))) }
         // What a clause sends behind a wait has spans of what is left.
         if !step.sends.isEmpty { delivery.envelope.spanBudget = max(1, delivery.envelope.spanBudget / 2) }
         if let copy = step.copies.last, let key = self.copyKey(of: actor) {

@@ -166,7 +166,9 @@ package struct TransientActors: ~Copyable {
             while !moment.world.isBrief, !self.lane.isRoundOver, let actor = self.ready.popFirst() {
                 self.advance(actor)
             }
-            switch self.lane.run() {
+            let halt = self.lane.run()
+            self.takeAnswers()
+            switch halt {
             case .empty, .busy: return self.takeEffects()
             case .letter(let letter): self.deliver(letter)
             case .clause(let letter, let outcome):
@@ -183,7 +185,14 @@ package struct TransientActors: ~Copyable {
         self.lane.beginRound(in: world)
     }
 
+    private mutating func takeAnswers() {
+        var effects = exchange(&self.effects, with: [])
+        self.lane.takeAnswers { effects.append(.answer($0.question, .value($0.content))) }
+        self.effects = effects
+    }
+
     package mutating func takeEffects() -> [Effect] {
+        self.takeAnswers()
         var effects = exchange(&self.effects, with: [])
         var remote: [Effect] = []
         self.lane.takeBatches(forLane: { effects.append(.lane($0, $1)) }, forNode: { remote.append(.node($0, $1)) })

@@ -68,9 +68,6 @@ final class ActorClient: DataFollower {
         return true
     }
 
-    /// What such an actor has answered by now.
-    func takeLocalAnswer(to question: ActorQuestion) -> ActorAnswer? { self.transients?.takeAnswer(to: question) }
-
     // MARK: Actors
 
     /// Lets actors go where there is room for which one of these names of a node was chosen.
@@ -159,7 +156,7 @@ final class ActorClient: DataFollower {
             var (row, hasCopy) = self.state.withLock { ($0.answer, $0.hasCopy) }
             let isOverdue = row == nil && self.isAlone && pause == Self.lookMilliseconds
             let isLastLook = isOverdue ? try self.isIdle(by: calls) : false
-            if let answer = self.takeLocalAnswer(to: question) { return (answer, false) }
+            if let answer = self.transients?.takeAnswer(to: question) { return (answer, false) }
             if row == nil, !hasCopy || isLastLook { row = try calls.row(key) }
             if let row {
                 guard let answer = try? ActorAnswer(row.value) else { throw DataCalls.unreadable }

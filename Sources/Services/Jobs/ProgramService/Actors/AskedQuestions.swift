@@ -4,8 +4,9 @@ internal import FluentSyntax
 
 /// The questions of a program's top level to actors.
 struct AskedQuestions {
-    /// Those whose answers weren't taken.
-    var open: Set<ActorQuestion> = []
+    /// Those whose answers weren't taken; most programs have one at a time, which isn't hashed.
+    private var newestOpen: ActorQuestion?
+    private var olderOpen: Set<ActorQuestion> = []
 
     /// The newest answers, for programs that wait for one twice.
     private var answers: [(question: ActorQuestion, outcome: CallNote.Outcome)] = []
@@ -24,8 +25,14 @@ struct AskedQuestions {
         return next
     }
 
+    mutating func open(_ question: ActorQuestion) {
+        if let older = exchange(&self.newestOpen, with: question) { self.olderOpen.insert(older) }
+    }
+
+    func isOpen(_ question: ActorQuestion) -> Bool { question == self.newestOpen || self.olderOpen.contains(question) }
+
     mutating func close(_ question: ActorQuestion, with outcome: CallNote.Outcome) {
-        self.open.remove(question)
+        if question == self.newestOpen { self.newestOpen = nil } else { self.olderOpen.remove(question) }
         if self.answers.count < Self.answersLimit {
             self.answers.append((question, outcome))
         } else {

@@ -46,9 +46,10 @@ final class ProgramActors: Sendable {
         return client
     }
 
-    /// What an actor in this process's memory has answered by now.
-    func takeLocalAnswer(to question: ActorQuestion) -> ActorAnswer? {
-        self.running.withLock { $0.client }?.takeLocalAnswer(to: question)
+    /// Nil where this process runs none that aren't durable.
+    func makeLocalActors() -> LocalActors? {
+        let (system, types) = self.running.withLock { ($0.system, $0.types) }
+        return system?.transients.map { LocalActors($0, types, program: self.program) }
     }
 
     /// Has actors run, all that the program has defined so far.

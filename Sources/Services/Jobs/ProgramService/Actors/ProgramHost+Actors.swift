@@ -143,6 +143,8 @@ extension ProgramHost {
     /// So many messages carry the trace of the program: the first ones.
     private static var tracedLimit: Int { 16 }
 
+    var tracesMessages: Bool { self.tracedCount < Self.tracedLimit && self.context.options.trace != nil }
+
     private mutating func send(
         _ message: ActorMessage,
         after delay: Int64 = 0,
@@ -152,7 +154,7 @@ extension ProgramHost {
         guard case .actor(let address) = message.target else {
             throw EvaluationError(.host(message: "only an actor can answer a question"), at: range)
         }
-        let parent = self.tracedCount < Self.tracedLimit ? self.context.options.trace?.context : nil
+        let parent = self.tracesMessages ? self.context.options.trace?.context : nil
         if parent != nil { self.tracedCount += 1 }
         let envelope = Envelope(isForeign: message.leaves(self.context.actors.program), parent: parent)
         let letter = Letter.message(message.content, envelope)
@@ -214,7 +216,7 @@ extension ProgramHost {
             try host.send(message, asking: (question, value), at: range)
             return value
         }
-        if let question = ActorQuestion(value) { self.questions.open.insert(question) }
+        if let question = ActorQuestion(value) { self.questions.open(question) }
         return value
     }
 
@@ -225,7 +227,7 @@ extension ProgramHost {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         let outcome =
-            self.questions.open.contains(question)
+            self.questions.isOpen(question)
             ? try self.takeAnswer(to: question, at: range) : self.questions.answer(to: question)
         return try Self.locating(at: range) { () throws(EvaluationError.Code) in try outcome.value([], in: &arena) }
     }
@@ -240,7 +242,7 @@ extension ProgramHost {
             return known
         }
         // Mostly it is there before anybody waits.
-        if let answer = self.context.actors.takeLocalAnswer(to: question) {
+        if let answer = self.localActors.last?.takeAnswer(to: question) {
             self.questions.close(question, with: CallNote.Outcome(answer))
             return CallNote.Outcome(answer)
         }
