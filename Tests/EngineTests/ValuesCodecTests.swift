@@ -84,6 +84,23 @@ import Testing
         #expect(throws: row.1) { try ValueCodec.decode(buffer.bytes, in: &arena, text: .borrowed) }
     }
 
+    @Test(arguments: (ValueWalk.depthLimit - 1)...(ValueWalk.depthLimit + 3))
+    func `what is nested so deeply that it is just written is read as well`(depth: Int) throws {
+        var arena = Arena(limitBytes: 1 << 20)
+        var value = Value(Int64(7))
+        for _ in 0..<depth {
+            guard let elements = arena.makeElements(1) else { return }
+            elements[0] = value
+            value = Value(.list, of: elements)
+        }
+        var buffer = ByteBuffer()
+
+        let isWritten = (try? ValueCodec.encode(value, into: &buffer)) != nil
+        let isRead = (try? ValueCodec.decode(buffer.bytes, in: &arena, text: .borrowed)) != nil
+
+        #expect(isWritten == (depth <= ValueWalk.depthLimit + 1) && isRead == isWritten)
+    }
+
     @Test func `collections that promise more than there is aren't allocated for`() {
         var arena = Arena(limitBytes: 1 << 30)
         var buffer = ByteBuffer()

@@ -86,7 +86,6 @@ private struct ValueDecoder {
     /// Only collections cost a call.
     @inline(__always)
     mutating func decode(in arena: inout Arena, depth: Int) throws(ValueDecodingError) -> Value {
-        guard depth <= ValueWalk.depthLimit else { throw .tooDeep(offset: self.offset) }
         guard self.offset < self.bytes.count else { throw .truncated(offset: self.offset) }
         let mark = self.bytes[self.offset]
         self.offset += 1
@@ -132,6 +131,8 @@ private struct ValueDecoder {
         in arena: inout Arena,
         depth: Int
     ) throws(ValueDecodingError) -> Value {
+        // As for the encoder only collections count: what that writes must be read.
+        guard depth <= ValueWalk.depthLimit else { throw .tooDeep(offset: self.offset - 1) }
         let count = Int(try self.number(UInt32.self)) * perEntry
         // Every value takes a byte at least: a count beyond what is left can't be true, and isn't allocated for.
         guard count <= self.bytes.count - self.offset - self.promisedCount else {
