@@ -42,10 +42,23 @@ import Testing
         #expect(DataCommand(command.encoded) == command)
     }
 
+    @Test func `only a command that keeps a deadline has the second form, and so has its batch`() {
+        let keeping = DataCommand.transact(DataTransaction(operations: [.replace("bank/a", [1])]))
+        let setting = DataCommand.transact(DataTransaction(operations: [.set("bank/a", [1], milliseconds: nil)]))
+        var batch = DataBatch()
+
+        let forms = [setting, keeping].map { batch.add($0.encoded) ? batch.encoded[0] : 0 }
+
+        #expect(forms == [1, 2])
+        #expect(DataCommand(keeping.encoded) == keeping)
+        #expect(DataCommand([1] + keeping.encoded.dropFirst()) == nil)
+        #expect(DataCommand(DataCommand.inFirstForm(keeping.encoded)) == setting)
+    }
+
     @Test func `a command of a later form ends the replica`() {
         var store = DataStore()
         var command = Self.commands[0].encoded
-        command[0] = DataCommand.form + 1
+        command[0] = DataCommand.newestForm + 1
 
         #expect(throws: UnreadableCommand.self) { try store.apply(command, at: LogIndex(rawValue: 1)) }
         #expect(store.byteCount == 0)

@@ -94,7 +94,7 @@ private func numbers(in pieces: [Piece]) -> [Int] {
         guard case .transact(let transaction) = DataCommand(command) else { continue }
         for operation in transaction.operations {
             switch operation {
-            case .set(let key, _, _), .append(let key, _, _): numbers.insert(key.bucket + 1)
+            case .set(let key, _, _), .replace(let key, _), .append(let key, _, _): numbers.insert(key.bucket + 1)
             case .lease(_, _, _, let failures): numbers.insert(failures.bucket + 1)
             default: continue
             }

@@ -79,7 +79,7 @@ struct ActorHost: ~Copyable, MachineHost {
         case .actorAddress:
             let address = try unsafe ActorAddress(arguments, in: self.itself.program, self.actors.types, at: range)
             return try self.value(of: address, at: range, in: &arena)
-        case .get, .contains, .putEntry, .removeEntry, .exchangeEntry, .enqueue, .dequeue, .finishItem:
+        case .get, .contains, .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .enqueue, .dequeue, .finishItem:
             return try self.performOnData(builtin, unsafe Array(arguments), at: range, in: &arena)
         case .now: return Value(self.moment.millisecondsSince1970)
         case .uuid: return try self.text(self.makeIdentifier(), at: range, in: &arena)

@@ -51,7 +51,11 @@ extension DataWork {
         let span = isExchange || arguments.count < 4 ? nil : arguments[3].option("ttl")
         let milliseconds = try span?.milliseconds(atLeast: 1, for: builtin, at: range)
         do throws(EvaluationError.Code) {
-            try self.change(place, to: .set(place, value, milliseconds: milliseconds))
+            let isNew = builtin == .putEntry
+            try self.change(
+                place,
+                to: isNew ? .set(place, value, milliseconds: milliseconds) : self.replacement(at: place, by: value)
+            )
         } catch {
             throw EvaluationError(error, at: range)
         }
@@ -210,7 +214,7 @@ extension Builtin {
 
     /// Whether a ``DataWork`` does it.
     package var isPartOfWork: Bool {
-        self.dataForm != nil && ![.keys, .updateEntry, .leaseItem, .withLock, .scanMap, .watchMap].contains(self)
+        self.dataForm != nil && ![.keys, .leaseItem, .withLock, .scanMap, .watchMap].contains(self)
     }
 
     /// Its first argument is something else than it needs.

@@ -19,6 +19,9 @@ package struct DataWork: Sendable {
     package enum Change: Hashable, Sendable {
         /// `milliseconds`: How long it stays; nil: until it is removed.
         case set(DataPlace, [UInt8], milliseconds: Int64?)
+
+        /// It stays as long as the value before would have.
+        case replace(DataPlace, [UInt8])
         case remove(DataPlace)
         case append(DataPlace, [UInt8])
 
@@ -101,7 +104,7 @@ package struct DataWork: Sendable {
     /// What is in a place for whoever does this work.
     mutating func value(at place: DataPlace) throws(EvaluationError.Code) -> [UInt8]? {
         switch self.changes.rows[place] {
-        case .set(_, let value, _): return value
+        case .set(_, let value, _), .replace(_, let value): return value
         case .some: return nil
         case nil: break
         }
@@ -110,6 +113,15 @@ package struct DataWork: Sendable {
         self.known[place] = .some(row)
         try self.note(.row(place, version: row?.version ?? 0))
         return row?.value
+    }
+
+    /// The change that gives a place another value, and leaves its time alone.
+    func replacement(at place: DataPlace, by value: [UInt8]) -> Change {
+        switch self.changes.rows[place] {
+        case .set(_, _, let milliseconds): .set(place, value, milliseconds: milliseconds)
+        case .remove: .set(place, value, milliseconds: nil)
+        default: .replace(place, value)
+        }
     }
 
     mutating func note(_ read: Read) throws(EvaluationError.Code) {
@@ -122,6 +134,7 @@ package struct DataWork: Sendable {
     mutating func change(_ place: DataPlace, to change: Change) throws(EvaluationError.Code) {
         var byteCount = 0
         if case .set(_, let value, _) = change { byteCount = value.count }
+        if case .replace(_, let value) = change { byteCount = value.count }
         if self.changes.rows.updateValue(change, forKey: place) == nil { self.changes.places.append(place) }
         try self.count(byteCount)
     }

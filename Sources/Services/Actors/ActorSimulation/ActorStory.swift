@@ -113,7 +113,7 @@ package struct ActorStory: Sendable {
     /// `turn`: That of the actor that does it; nil: the program does.
     private func text(_ operation: DataTransaction.Operation, of turn: Turn?, _ before: DataStore) -> String? {
         switch operation {
-        case .set(let key, let value, _): self.text(setting: key, value, of: turn, before)
+        case .set(let key, let value, _), .replace(let key, let value): self.text(setting: key, value, of: turn, before)
         case .remove(let key): self.text(removing: key)
         case .append(let key, let content, let milliseconds):
             self.text(appending: content, to: key)

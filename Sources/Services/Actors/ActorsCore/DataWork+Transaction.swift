@@ -47,6 +47,7 @@ extension DataWork {
         self.operations.map { operation in
             switch operation {
             case .set(let place, let value, let milliseconds): .set(place.dataKey, value, milliseconds: milliseconds)
+            case .replace(let place, let value): .replace(place.dataKey, value)
             case .remove(let place): .remove(place.dataKey)
             case .append(let queue, let content): .append(queue.dataKey, content, milliseconds: 0)
             case .take(let queue, let number, let attempt), .finish(let queue, let number, let attempt):

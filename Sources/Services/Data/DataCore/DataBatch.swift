@@ -35,7 +35,8 @@ package struct DataBatch: Sendable {
     /// Of commands, or of their outcomes.
     static func encoding(of parts: [[UInt8]]) -> [UInt8] {
         var writer = MessageWriter(capacity: parts.reduce(6) { $0 + 4 + $1.count })
-        writer.write(DataCommand.form)
+        // The latest form among them.
+        writer.write(parts.reduce(DataCommand.form) { max($0, min($1.first ?? 0, DataCommand.newestForm)) })
         writer.write(DataCommand.Tag.batch)
         writer.write(parts) { part, writer in writer.write(part) }
         return writer.bytes
@@ -45,7 +46,8 @@ package struct DataBatch: Sendable {
     package static func parts(of bytes: [UInt8]) -> [[UInt8]]? {
         var reader = MessageReader(bytes)
         do throws(MessageError) {
-            guard try reader.read(UInt8.self) == DataCommand.form, try reader.read(UInt8.self) == DataCommand.Tag.batch
+            guard (DataCommand.form...DataCommand.newestForm).contains(try reader.read(UInt8.self)),
+                try reader.read(UInt8.self) == DataCommand.Tag.batch
             else { return nil }
             let count = Int(try reader.read(UInt32.self))
             guard count <= self.commandsLimit else { return nil }

@@ -3,7 +3,25 @@ internal import ClusterCore
 
 /// Commands and outcomes as bytes, behind the number of their form: another one is another version's.
 extension DataCommand {
+    /// What outcomes, snapshots and most commands have: each command has the first form that can say it.
     package static let form: UInt8 = 1
+    package static let newestForm: UInt8 = 2
+
+    private var form: UInt8 {
+        guard case .transact(let transaction) = self else { return Self.form }
+        return transaction.operations.contains { if case .replace = $0 { true } else { false } } ? 2 : Self.form
+    }
+
+    /// What comes nearest to an encoded command while some member reads the first form only: rows lose their deadlines.
+    package static func inFirstForm(_ command: [UInt8]) -> [UInt8] {
+        guard command.first != Self.form, case .transact(var transaction)? = DataCommand(command) else {
+            return command
+        }
+        transaction.operations = transaction.operations.map {
+            if case .replace(let key, let value) = $0 { .set(key, value, milliseconds: nil) } else { $0 }
+        }
+        return DataCommand.transact(transaction).encoded
+    }
 
     enum Tag {
         static let transact: UInt8 = 0
@@ -16,7 +34,7 @@ extension DataCommand {
 
     package var encoded: [UInt8] {
         var writer = MessageWriter(capacity: 960)
-        writer.write(Self.form)
+        writer.write(self.form)
         switch self {
         case .transact(let transaction):
             writer.write(Tag.transact)
@@ -49,10 +67,12 @@ extension DataCommand {
         } catch {
             return nil
         }
+        // A replica that knows less must stop at it, and not pass over it.
+        guard bytes.first == self.form else { return nil }
     }
 
     private init(from reader: inout MessageReader) throws(MessageError) {
-        guard try reader.read(UInt8.self) == Self.form else { throw .invalid("the form of a command", offset: 0) }
+        guard try reader.read(UInt8.self) <= Self.newestForm else { throw .invalid("the form of a command", offset: 0) }
         switch try reader.read(UInt8.self) {
         case Tag.transact: self = .transact(try DataTransaction(from: &reader))
         case Tag.openSession:
@@ -80,6 +100,7 @@ extension DataTransaction {
         static let lease: UInt8 = 6
         static let expect: UInt8 = 7
         static let clear: UInt8 = 8
+        static let replace: UInt8 = 9
     }
 
     func write(to writer: inout MessageWriter) {
@@ -102,6 +123,10 @@ extension DataTransaction {
             writer.write(key.bytes)
             writer.write(value)
             writer.write(milliseconds) { milliseconds, writer in writer.write(milliseconds) }
+        case .replace(let key, let value):
+            writer.write(Tag.replace)
+            writer.write(key.bytes)
+            writer.write(value)
         case .remove(let key):
             writer.write(Tag.remove)
             writer.write(key.bytes)
@@ -166,6 +191,7 @@ extension DataTransaction {
                 try reader.readContent(),
                 milliseconds: try reader.readOptional { reader throws(MessageError) in try reader.read() }
             )
+        case Tag.replace: .replace(try reader.readKey(), try reader.readContent())
         case Tag.remove: .remove(try reader.readKey())
         case Tag.renew: .renew(try reader.readKey(), milliseconds: try reader.read())
         case Tag.append: .append(try reader.readKey(), try reader.readContent(), milliseconds: try reader.read())

@@ -33,6 +33,8 @@ package struct DataTransaction: Hashable, Sendable {
     package enum Operation: Hashable, Sendable {
         /// `milliseconds`: how long the row stays; nil: until it is removed.
         case set(DataKey, [UInt8], milliseconds: Int64?)
+        /// A row gets another value, and keeps its deadline. Since form 2.
+        case replace(DataKey, [UInt8])
         case remove(DataKey)
         /// A row stays for so long from now on; its version doesn't change.
         case renew(DataKey, milliseconds: Int64)

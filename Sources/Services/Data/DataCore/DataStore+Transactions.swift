@@ -6,7 +6,10 @@ extension DataStore {
         for (place, operation) in transaction.operations.enumerated() {
             let stamp = Stamp(index: index, change: place)
             switch operation {
-            case .set(let key, let value, let milliseconds): self.set(key, value, milliseconds, stamp)
+            case .set(let key, let value, let milliseconds):
+                self.set(key, value, stamp)
+                self.setDeadline(milliseconds, of: .row(key), in: key.bucket, stamp)
+            case .replace(let key, let value): self.set(key, value, stamp)
             case .remove(let key): self.remove(key)
             case .renew(let key, let milliseconds):
                 guard self[key] != nil else { continue }
@@ -33,7 +36,8 @@ extension DataStore {
         var addedBytes = 0
         for (place, operation) in transaction.operations.enumerated() {
             switch operation {
-            case .set(let key, let content, _), .append(let key, let content, _): addedBytes += Self.cost(key, content)
+            case .set(let key, let content, _), .replace(let key, let content), .append(let key, let content, _):
+                addedBytes += Self.cost(key, content)
             case .take(let key, let number, let attempt):
                 guard self.item(number, attempt: attempt, of: key) != nil,
                     taken.insert(TakenItem(queue: key, number: number)).inserted
@@ -55,7 +59,7 @@ extension DataStore {
         var growth: [String: Int] = [:]
         for operation in transaction.operations {
             switch operation {
-            case .set(let key, let value, _):
+            case .set(let key, let value, _), .replace(let key, let value):
                 let before = self[key].map { Self.cost(key, $0.value) } ?? 0
                 growth[key.space, default: 0] += Self.cost(key, value) - before
             case .append(let key, let content, _): growth[key.space, default: 0] += Self.cost(key, content)
@@ -81,10 +85,9 @@ extension DataStore {
         let number: UInt64
     }
 
-    private mutating func set(_ key: DataKey, _ value: [UInt8], _ milliseconds: Int64?, _ stamp: Stamp) {
+    private mutating func set(_ key: DataKey, _ value: [UInt8], _ stamp: Stamp) {
         let before = self.change(key) { $0.rows.updateValue(Row(value: value, version: stamp.index), forKey: key) }
         self.count(Self.cost(key, value) - (before.map { Self.cost(key, $0.value) } ?? 0), in: key.space)
-        self.setDeadline(milliseconds, of: .row(key), in: key.bucket, stamp)
         self.noteChange(of: key, to: value)
     }
 

@@ -74,7 +74,7 @@ package struct DataStore: StateMachine {
     package init() {}
 
     package mutating func apply(_ bytes: [UInt8], at index: LogIndex) throws(UnreadableCommand) -> [UInt8] {
-        try UnreadableCommand.check(bytes, newest: DataCommand.form)
+        try UnreadableCommand.check(bytes, newest: DataCommand.newestForm)
         guard let commands = DataBatch.parts(of: bytes) else { return self.perform(bytes, in: index) }
         return DataBatch.encoding(of: commands.map { self.perform($0, in: index) })
     }

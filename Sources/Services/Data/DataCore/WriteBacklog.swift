@@ -54,7 +54,8 @@ extension DataTransaction.Operation {
     /// What it adds to a store.
     package var byteCount: Int {
         switch self {
-        case .set(let key, let content, _), .append(let key, let content, _): DataStore.cost(key, content)
+        case .set(let key, let content, _), .replace(let key, let content), .append(let key, let content, _):
+            DataStore.cost(key, content)
         case .remove, .renew, .take, .expect, .dequeue, .lease, .clear: 0
         }
     }

@@ -90,9 +90,10 @@ package final class ClusterDataLog: DataLog, NodeService {
     /// In as few entries as hold them.
     private func propose(_ round: [Proposed], _ node: isolated ClusterNode) {
         var left = round[...]
+        let isOld = node.version(of: .data) == Int(DataCommand.form)
         while !left.isEmpty {
             var batch = DataBatch()
-            let requests = left.prefix { batch.add($0.command) }
+            let requests = left.prefix { batch.add(isOld ? DataCommand.inFirstForm($0.command) : $0.command) }
             left = left.dropFirst(requests.count)
             node.call(.command(batch.encoded), group: Self.group) { [batch] result in
                 let outcomes = result.map { batch.outcomes(in: $0) }

@@ -216,7 +216,8 @@ struct ProgramHost: ~Copyable, MachineHost {
         case .distributedActor, .spawnActor, .actorAddress, .send, .ask, .sendAfter, .discoverActors, .rebalanceActors,
             .migrateActorsFrom, .distributeState, .invariant, .stateOf:
             return try self.performOnActors(builtin, arguments, at: range, in: &arena)
-        case .get, .contains, .keys, .putEntry, .removeEntry, .exchangeEntry, .enqueue, .dequeue, .leaseItem,
+        case .get, .contains, .keys, .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .enqueue, .dequeue,
+            .leaseItem,
             .finishItem, .withLock, .scanMap, .watchMap:
             return try self.performOnData(builtin, arguments, at: range, in: &arena)
         default:

@@ -41,7 +41,8 @@ extension ProgramCompiler {
             let lookUp = Instruction(.builtin, extra: 2, a: registers[0], b: entry, c: Int(Builtin.get.rawValue))
             builder.emit(lookUp, range)
             try compiler.compileCall(of: callee, with: registers, to: entry + 2, in: &builder, at: range)
-            let store = Instruction(.builtin, extra: 3, a: result, b: entry, c: Int(Builtin.putEntry.rawValue))
+            // To hosts this builtin is the last of the three steps.
+            let store = Instruction(.builtin, extra: 3, a: result, b: entry, c: Int(Builtin.updateEntry.rawValue))
             builder.emit(store, range)
             builder.move(entry + 2, to: result, range)
         }
