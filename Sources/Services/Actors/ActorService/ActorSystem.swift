@@ -33,6 +33,7 @@ package final class ActorSystem: DataFollower {
         /// What ``homes`` was made of; nil where that is to be made anew.
         var places: DataPlaces?
         var homes = TransientHomes.alone
+        var nodeNames: [String: ReplicaID] = [:]
 
         /// What the threads take next.
         var turns: [TurnScheduler.Turn] = []
@@ -78,6 +79,9 @@ package final class ActorSystem: DataFollower {
     /// Another version of a program, or the rest of its definitions, may be on its way.
     private static let patience = Duration.seconds(1)
     private static let obstaclesLimit = 100
+
+    /// People hear of an actor when so many of its turns in a row were in vain.
+    private static let lostLimit = 32
 
     /// - Parameters:
     ///   - program: The name that its actors have.
@@ -170,7 +174,7 @@ package final class ActorSystem: DataFollower {
 
     package func changed(_ store: DataStore, _ places: DataPlaces) {
         let threads = self.state.withLock { state -> [Int] in
-            state.isShowing = false
+            (state.isShowing, state.nodeNames) = (false, places.names)
             guard !state.isClosed, let actors = state.actors, state.version >= state.newestVersion else { return [] }
             if let transients = state.transients {
                 if exchange(&state.places, with: places) != places {
@@ -314,6 +318,10 @@ package final class ActorSystem: DataFollower {
             Failpoint.turnCommitted.reach()
             // Before anybody sees what came of the turn.
             for line in actor.lines { self.surroundings.tell(line) }
+            for node in actor.chosenNodes where self.state.withLock({ $0.nodeNames[node] == nil }) {
+                let advice = "name one that 'weir nodes' lists, or start one with --label name=\(node)"
+                self.note("spawn-actor: there is no node \(node), so its actors run on others: \(advice)", after: .zero)
+            }
             for span in actor.spans { self.surroundings.record(span, took: self.timer.now - begin) }
             self.state.withLock { state in
                 state.figures.messageCount += actor.letterCount
@@ -321,6 +329,9 @@ package final class ActorSystem: DataFollower {
                 state.scheduler.ended(turn, outcome)
             }
         case .conflict, .missing:
+            if turn.lostCount == Self.lostLimit, let obstacle = actor.obstacle(outcome) {
+                self.note(obstacle, after: .zero)
+            }
             self.state.withLock { state in
                 state.figures.conflictCount += 1
                 state.scheduler.ended(turn, outcome)
@@ -360,7 +371,8 @@ package final class ActorSystem: DataFollower {
         let isNews = self.state.withLock { state in
             guard let since = state.obstacles[text, default: now] else { return false }
             let isNews = now - since >= patience
-            if state.obstacles.count < Self.obstaclesLimit { state.obstacles[text] = .some(isNews ? nil : since) }
+            guard state.obstacles.count < Self.obstaclesLimit || state.obstacles[text] != nil else { return false }
+            state.obstacles[text] = .some(isNews ? nil : since)
             return isNews
         }
         if isNews { self.surroundings.tell(ActorStep.Line(kind: .warning, text: Array(text.utf8))) }

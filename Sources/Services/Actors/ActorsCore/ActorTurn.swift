@@ -31,6 +31,13 @@ package struct ActorTurn: Sendable {
     var work: DataWork?
     let source: (any ActorSource)?
 
+    /// The last questions that it has answered: a clause that answers twice does so at once.
+    private var answered: [ActorQuestion] = []
+    private static let answeredLimit = 4
+
+    /// Where it wants new actors to run.
+    package private(set) var chosenNodes: Set<String> = []
+
     /// What supervisors have restarted, by their rows.
     var restarts: [DataKey: Restarts] = [:]
 
@@ -90,6 +97,17 @@ package struct ActorTurn: Sendable {
         }
         return "messages for \(name) wait: a newer program has made its state version \(record.version), and this one "
             + "has version \(type.version); run the newer one, or raise :version here and write an :upgrade"
+    }
+
+    /// Why it makes no headway, for people; nil where a conflict wasn't about exact data.
+    package func obstacle(_ outcome: DataOutcome?) -> String? {
+        // The first read is that of its own state.
+        guard case .conflict(let read)? = outcome, read > 0 else { return nil }
+        let reads = self.transaction().reads
+        guard reads.indices.contains(read - 1) else { return nil }
+        return
+            "\(self.address.type) runs a clause again and again, as others change \(reads[read - 1].key.space) while it does; "
+            + "its messages wait: read less there, do long work in another clause, or let one actor make all those changes"
     }
 
     package var hasRoom: Bool {
@@ -185,9 +203,14 @@ package struct ActorTurn: Sendable {
         let version = self.types[self.type].version
         if var record = self.record {
             guard record.version < version else { return }
-            record.state = try machine.upgrade(record.state, of: self.type, for: self.address, at: moment)
-            record.first = try record.first.map { first throws(EvaluationError) in
-                try machine.upgrade(first, of: self.type, for: self.address, at: moment)
+            do throws(EvaluationError) {
+                record.state = try machine.upgrade(record.state, of: self.type, for: self.address, at: moment)
+                record.first = try record.first.map { first throws(EvaluationError) in
+                    try machine.upgrade(first, of: self.type, for: self.address, at: moment)
+                }
+            } catch  where error.code != .cancelled {
+                let message = "its :upgrade from version \(record.version) fails: \(Self.reason(of: error))"
+                throw EvaluationError(.host(message: message), at: error.range)
             }
             record.version = version
             self.record = record
@@ -271,6 +294,7 @@ package struct ActorTurn: Sendable {
             }
             self.byteCount += spawn.state?.count ?? 0
             self.operations += operations
+            if let node = spawn.node { self.chosenNodes.insert(node) }
         }
         for watched in step.watched { self.post(.watch(self.address), to: watched) }
         for (place, send) in step.sends.enumerated() {
@@ -316,6 +340,9 @@ package struct ActorTurn: Sendable {
     }
 
     private mutating func answer(_ question: ActorQuestion, _ answer: ActorAnswer) {
+        // The first one counts.
+        guard !self.answered.contains(question) else { return }
+        self.answered = self.answered.suffix(Self.answeredLimit - 1) + [question]
         let content = answer.encoded
         self.byteCount += content.count
         self.operations.append(

@@ -16,8 +16,10 @@ package struct TurnScheduler: Sendable {
         /// What is kept of the actor; nil where it isn't there yet.
         package let row: DataStore.Row?
 
-        /// Whether others had changed what its last turn read, which then was in vain.
-        package let isRepeated: Bool
+        /// How many of its last turns were in vain, as others had changed what they read.
+        package let lostCount: Int
+
+        package var isRepeated: Bool { self.lostCount > 0 }
 
         /// The newest entry of the log that it goes by.
         let seen: UInt64
@@ -49,8 +51,8 @@ package struct TurnScheduler: Sendable {
     /// Those of them whose outcome is known, with the entry that this process must have seen before the next turn.
     private var settling: [(mailbox: DataKey, index: UInt64)] = []
 
-    /// Mailboxes whose last turn was in vain.
-    private var beaten: Set<DataKey> = []
+    /// Mailboxes whose last turn was in vain, with ``Turn/lostCount``.
+    private var beaten: [DataKey: Int] = [:]
 
     package init(program: String) {
         self.space = ActorAddress.space(of: program)
@@ -144,13 +146,12 @@ package struct TurnScheduler: Sendable {
             let letters = store.items(of: mailbox, limit: ActorTurn.letterLimit)
             guard !letters.isEmpty else { continue }
             self.busy.insert(mailbox)
-            let isRepeated = self.beaten.remove(mailbox) != nil
             turns.append(
                 Turn(
                     mailbox: mailbox,
                     letters: letters,
                     row: store[mailbox],
-                    isRepeated: isRepeated,
+                    lostCount: self.beaten.removeValue(forKey: mailbox) ?? 0,
                     seen: self.seen
                 )
             )
@@ -168,7 +169,7 @@ package struct TurnScheduler: Sendable {
             default: turn.seen
             }
         switch outcome {
-        case .conflict, .missing: self.beaten.insert(turn.mailbox)
+        case .conflict, .missing: self.beaten[turn.mailbox] = turn.lostCount + 1
         default: break
         }
         self.settling.append((turn.mailbox, index))

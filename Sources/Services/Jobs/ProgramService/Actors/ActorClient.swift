@@ -34,6 +34,7 @@ final class ActorClient: DataFollower {
 
     /// The pauses between looks double up to this.
     private static let lookMilliseconds: Int64 = 64
+    static let lateSeconds = 20
 
     init(program: String, writer: ProgramWriter, isAlone: Bool) {
         (self.program, self.writer, self.isAlone) = (program, writer, isAlone)
@@ -139,10 +140,13 @@ final class ActorClient: DataFollower {
 
     /// Waits for an answer.
     ///
+    /// `whenLate` is called once when that takes long.
+    ///
     /// - Returns: It, and whether the log may have a row for it.
     func answer(
         to question: ActorQuestion,
-        by calls: DataCalls
+        by calls: DataCalls,
+        whenLate: () -> Void
     ) throws(EvaluationError.Code) -> (answer: ActorAnswer, hasRow: Bool) {
         let key = question.answerKey
         self.state.withLock { ($0.awaited, $0.answer) = (key, nil) }
@@ -152,7 +156,12 @@ final class ActorClient: DataFollower {
         }
         calls.log.show(to: self)
         var pause: Int64 = 1
+        var late: Duration? = calls.log.now + .seconds(Self.lateSeconds)
         while !calls.isCancelled() {
+            if late.map({ $0 <= calls.log.now }) == true {
+                late = nil
+                whenLate()
+            }
             var (row, hasCopy) = self.state.withLock { ($0.answer, $0.hasCopy) }
             let isOverdue = row == nil && self.isAlone && pause == Self.lookMilliseconds
             let isLastLook = isOverdue ? try self.isIdle(by: calls) : false

@@ -246,8 +246,9 @@ extension ProgramHost {
             self.questions.close(question, with: CallNote.Outcome(answer))
             return CallNote.Outcome(answer)
         }
+        let context = self.context
         let outcome = try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
-            let (answer, hasRow) = try client.answer(to: question, by: calls)
+            let (answer, hasRow) = try client.answer(to: question, by: calls) { context.noteLongWait() }
             let outcome = CallNote.Outcome(answer)
             guard hasRow else { return outcome }
             // The next run finds the answer in its row, or in the note.
@@ -281,6 +282,18 @@ extension ProgramHost {
 
     func memoryLimit(_ arena: borrowing Arena, at range: SourceRange) -> EvaluationError {
         EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
+    }
+}
+
+extension ProgramContext {
+    /// A process that is alone knows when no answer can come; on a cluster others may yet cause one.
+    fileprivate func noteLongWait() {
+        guard !self.hasOwnData, !self.isSimulated else { return }
+        self.observer.log(
+            .warning,
+            "await: no answer has come in \(ActorClient.lateSeconds) s, and the program goes on waiting; 'weir actors' shows "
+                + "whether the question still waits; if not, see that its clause answers to its last argument"
+        )
     }
 }
 

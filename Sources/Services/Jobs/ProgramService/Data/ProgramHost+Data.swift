@@ -256,7 +256,8 @@ extension ProgramTransaction {
             let reason =
                 "it was tried \(self.tryCount) times in \(self.calls.timeoutMilliseconds) ms, and each time others had changed what "
                 + "it reads; read less in it, or give it a longer :timeout"
-            throw .invalidArgument(operation: builtin.name, reason: reason)
+            // Not an error of the program: another time it may work.
+            throw .host(message: "\(builtin.name): \(reason)")
         }
         guard self.tryCount > 1 else { return }
         let longest = min(1 << Int64(min(self.tryCount, 10)), Self.pauseMillisecondsLimit)
