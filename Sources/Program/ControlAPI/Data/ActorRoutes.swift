@@ -21,6 +21,7 @@ import Telemetry
 struct ActorRoutes {
     let data: DataAccess
     let recorder: SpanRecorder
+    let types = KnownActorTypes()
 
     func add(to router: Router<ControlContext>) {
         router.get("/v1/actors") { request, _ in
@@ -190,6 +191,7 @@ struct ActorRoutes {
 
     private func send(_ request: Request, _ context: ControlContext, _ envelope: Envelope) async throws -> Response {
         let (address, key) = try await self.address(in: request)
+        try await self.types.check(address, in: self.data)
         let body = try await request.wholeBody(upTo: DataStore.valueBytesLimit)
         let remembered = try RememberedRequest(request, body: body)
         let wait = try RequestPath.wait(of: request)

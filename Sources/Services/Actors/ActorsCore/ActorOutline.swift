@@ -1,4 +1,5 @@
 package import Engine
+package import FluentSyntax
 package import WireFormat
 
 /// What other programs, and later versions of its own, need to know of a type of actors.
@@ -6,8 +7,9 @@ package struct ActorOutline: Hashable, Sendable {
     package let name: String
     package let isExported: Bool
 
-    /// Not among its bytes: a program lists those that aren't.
+    /// Not among its bytes, but behind those of its program; the first of these had no placements.
     package var isDurable = true
+    package var placement: ActorPlacement?
     private let version: Int64
     private let hasUpgrade: Bool
 
@@ -21,6 +23,7 @@ package struct ActorOutline: Hashable, Sendable {
                 name: type.name,
                 isExported: type.isExported,
                 isDurable: type.isDurable,
+                placement: type.placement,
                 version: type.version,
                 hasUpgrade: machine.upgrades(place),
                 shape: machine.shape(of: place)
@@ -29,8 +32,28 @@ package struct ActorOutline: Hashable, Sendable {
     }
 
     /// Why it can't go on with the states of an earlier one; nil where it can.
-    package func objection(toFollowing old: ActorOutline) -> String? {
+    ///
+    /// `newestState`: The highest version among those, which is lower than the type's until one was upgraded; nil without any.
+    package func objection<Failure>(
+        toFollowing old: ActorOutline,
+        newestState: () throws(Failure) -> Int64?
+    ) throws(Failure) -> String? {
+        guard let objection = self.objection(toFollowing: old), let version = try newestState() else { return nil }
+        let isTakenBack = self.version < old.version && version <= self.version
+        return isTakenBack && self.isDurable && self.hasKeys(like: old) ? nil : objection
+    }
+
+    private func hasKeys(like old: ActorOutline) -> Bool {
+        old.placement == nil || (self.placement == .singleton) == (old.placement == .singleton)
+    }
+
+    private func objection(toFollowing old: ActorOutline) -> String? {
         guard old.isDurable else { return nil }
+        guard self.hasKeys(like: old) else {
+            return
+                "\(self.name) has another :placement than its states, and nobody would reach them; give the type another "
+                + "name, or remove them with 'weir data remove --program'"
+        }
         guard self.isDurable else {
             return "\(self.name) isn't durable, and would lose its states; write :durable true, or remove them with "
                 + "'weir data remove --program'"
@@ -42,7 +65,8 @@ package struct ActorOutline: Hashable, Sendable {
         }
         let isAlike = self.shape == old.shape || self.shape.isEmpty || old.shape.isEmpty
         guard !isAlike, self.version == old.version || !self.hasUpgrade else { return nil }
-        return "the :state of \(self.name) is a \(self.shape), and its states began as a \(old.shape); \(advice)"
+        let (now, before) = (self.shape.trimmingPrefix("a "), old.shape.trimmingPrefix("a "))
+        return "the :state of \(self.name) is a \(now), and its states began as a \(before); \(advice)"
     }
 }
 

@@ -100,9 +100,8 @@ package struct ActorProgram: Hashable, Sendable {
             writer.write(definition.values)
         }
         writer.write(self.outlines) { outline, writer in outline.write(to: &writer) }
-        if !self.outlines.allSatisfy(\.isDurable) {
-            writer.write(self.outlines) { outline, writer in writer.write(outline.isDurable) }
-        }
+        writer.write(self.outlines) { outline, writer in writer.write(outline.isDurable) }
+        writer.write(self.outlines) { outline, writer in writer.write(outline.placement?.rawValue ?? "") }
         return writer.bytes
     }
 
@@ -128,6 +127,12 @@ package struct ActorProgram: Hashable, Sendable {
         if reader.count > 0 {
             let flags = try reader.readArray { reader throws(MessageError) in try reader.readFlag() }
             for (place, flag) in zip(self.outlines.indices, flags) { self.outlines[place].isDurable = flag }
+        }
+        if reader.count > 0 {
+            let names = try reader.readArray { reader throws(MessageError) in try reader.readText() }
+            for (place, name) in zip(self.outlines.indices, names) {
+                self.outlines[place].placement = ActorPlacement(rawValue: name)
+            }
         }
         try reader.end()
     }

@@ -76,22 +76,31 @@ struct ActorPublication {
             )
         }
         for type in new.outlines {
-            guard
-                let objection = old.outlines.first(where: { $0.name == type.name }).flatMap({
-                    type.objection(toFollowing: $0)
-                })
-            else { continue }
-            let states = DataQuery.rows(
-                space: ActorAddress.space(of: self.name),
-                prefix: Array(type.name.utf8) + [0],
-                after: nil
-            )
-            guard try self.calls.read(states, { try DataStore.rows(from: $0) }).elements.isEmpty else {
-                throw .host(message: objection)
+            let objection = try old.outlines.first { $0.name == type.name }.flatMap {
+                old throws(EvaluationError.Code) in
+                try type.objection(toFollowing: old) { () throws(EvaluationError.Code) in
+                    try self.newestState(of: type.name)
+                }
             }
+            if let objection { throw .host(message: objection) }
         }
         // First: whoever runs this program again finds that it has ended.
         if isOpen { cluster.replace?(old.job) }
+    }
+
+    /// The highest version among the states of a type; nil where there are none.
+    private func newestState(of type: String) throws(EvaluationError.Code) -> Int64? {
+        let (space, prefix) = (ActorAddress.space(of: self.name), Array(type.utf8) + [0])
+        var (newest, last): (Int64?, DataKey?)
+        while true {
+            let page = try self.calls.read(.rows(space: space, prefix: prefix, after: last)) {
+                try DataStore.rows(from: $0)
+            }
+            for (key, row) in page.elements {
+                (newest, last) = (max(newest ?? 0, (try? ActorRecord(row.value))?.version ?? .max), key)
+            }
+            if page.isLast || page.elements.isEmpty { return newest }
+        }
     }
 
     /// For a program that isn't a job: submits one that only keeps the actors running, unless one runs the same text.
