@@ -1,4 +1,5 @@
 package import FluentSyntax
+internal import JobPlan
 
 /// What a `define-distributed-actor` says of its actors, without their code.
 package struct ActorType: Hashable, Sendable {
@@ -42,9 +43,16 @@ package struct ActorDefinition: Sendable {
     package let values: [String: Constant]
     package let range: SourceRange
 
-    init(functions: [String: Constant]) {
+    init(functions: [String: Constant], range: SourceRange) {
         (self.name, self.role, self.values) = (Self.functionsName, .functions, functions)
-        self.range = SourceRange(start: 0, end: 0)
+        self.range = range
+    }
+
+    /// Those that the functions of an actor or supervisor name, and all that these do, whether they are defined or not.
+    package var globalNames: [String] {
+        if case .functions = self.role { return [] }
+        let closures = self.values.values.flatMap(\.closures)
+        return (closures + closures.flatMap { $0.globals.values.flatMap(\.closures) }).flatMap(\.reachableGlobalNames)
     }
 
     /// - Throws: The values aren't those that a form has.

@@ -5,9 +5,11 @@ internal import JobPlan
 extension Machine where Host: ~Copyable {
     /// Those, with the globals that they use; a function is left out that uses one which is too large, or can't travel.
     ///
-    /// - Parameter program: Has the functions whose `define` is still to be evaluated.
+    /// - Parameters:
+    ///   - program: Has the functions whose `define` is still to be evaluated.
+    ///   - range: The next form: it tells how far the program has come.
     /// - Returns: One more of what ``CompiledActors`` are made of.
-    package func namedFunctions(of program: Program) -> ActorDefinition {
+    package func namedFunctions(of program: Program, before range: SourceRange) -> ActorDefinition {
         var written: [String: Lambda] = [:]
         for form in program.forms {
             if case .define(let name, let value) = form.kind, case .lambda(let lambda) = value.kind {
@@ -17,7 +19,7 @@ extension Machine where Host: ~Copyable {
         var waiting = self.program.globalNames.filter { self.global($0)?.isFunction ?? (written[$0] != nil) }
         var (values, users) = ([String: Constant](), [String: [String]]())
         var (seen, refused) = (Set(waiting), [String]())
-        var bytesLeft = ActorLimits.namedFunctionBytes
+        var bytesLeft = MachineLimits.namedFunctionBytes
         while let name = waiting.popLast() {
             let unevaluated = written[name].map { Constant.function(Closure(lambda: $0, captured: [], globals: [:])) }
             guard let constant = self.global(name).map({ self.constant($0, within: &bytesLeft) }) ?? unevaluated else {
@@ -33,7 +35,7 @@ extension Machine where Host: ~Copyable {
         while let name = refused.popLast() {
             refused += (users[name] ?? []).filter { values.removeValue(forKey: $0) != nil }
         }
-        return ActorDefinition(functions: values)
+        return ActorDefinition(functions: values, range: range)
     }
 
     private func constant(_ value: Value, within bytesLeft: inout Int) -> Constant? {

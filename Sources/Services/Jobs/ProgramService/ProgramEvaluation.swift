@@ -23,6 +23,9 @@ struct ProgramEvaluation: ~Copyable {
     private var knownActorCount = 0
     private var knownInvariantCount = 0
 
+    /// Globals that their functions use, and that weren't defined when they began.
+    private var lackedGlobals: [String] = []
+
     /// Whether the program itself says when jobs are submitted.
     private let submitsJobs: Bool
 
@@ -53,9 +56,9 @@ struct ProgramEvaluation: ~Copyable {
         for (place, form) in self.forms.enumerated() {
             if self.context.wasCancelled { return }
             switch form {
-            case .expression(let function, let isDefinition, _):
+            case .expression(let function, let isDefinition, let range):
                 guard !isPlanning || isDefinition else { continue }
-                if !isPlanning, self.needActors[place] { try self.startActors() }
+                if !isPlanning, self.needActors[place] { try self.startActors(before: range) }
                 try self.evaluate(function, isShown: self.context.options.showsValues && !isDefinition)
                 if !isPlanning { try self.answerEvents() }
             case .job(let form, let options, let range):
@@ -70,7 +73,8 @@ struct ProgramEvaluation: ~Copyable {
         }
         // Others write to them, or earlier runs have.
         guard !isPlanning else { return }
-        try self.startActors()
+        let end = self.context.source.bytes.count
+        try self.startActors(before: SourceRange(start: end, end: end))
         if let deviation = self.machine.host.replay.deviation { throw self.problem(deviation) }
         try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
     }
@@ -85,20 +89,22 @@ struct ProgramEvaluation: ~Copyable {
     }
 
     /// Has the actors run that the program has defined: by now their functions are defined as well.
-    private mutating func startActors() throws(ProgramProblem) {
+    private mutating func startActors(before range: SourceRange) throws(ProgramProblem) {
         let defined = self.machine.host.definedActors
         let invariants = self.context.isSimulated ? self.machine.host.definedInvariants : []
         let hasMore =
             defined.count > self.knownActorCount || invariants.count > self.knownInvariantCount
+            || self.lackedGlobals.contains { self.machine.global($0) != nil }
         guard hasMore else { return }
         (self.knownActorCount, self.knownInvariantCount) = (defined.count, invariants.count)
         do {
-            var definitions = [self.machine.namedFunctions(of: self.program)]
+            var definitions = [self.machine.namedFunctions(of: self.program, before: range)]
             for actor in defined {
                 definitions.append(
                     try self.machine.actorDefinition(held: actor.options, name: actor.name, at: actor.range)
                 )
             }
+            self.lackedGlobals = Set(definitions.flatMap(\.globalNames)).filter { self.machine.global($0) == nil }
             var conditions: [ActorInvariant] = []
             for invariant in invariants {
                 conditions.append(

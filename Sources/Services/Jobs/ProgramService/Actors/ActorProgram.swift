@@ -56,8 +56,11 @@ package struct ActorProgram: Hashable, Sendable {
 
     /// Whether it is the same text as another one, evaluated at least as far.
     func includes(_ other: ActorProgram) -> Bool {
-        self.source == other.source && self.definitions.count >= other.definitions.count
+        self.source == other.source && self.progress >= other.progress
     }
+
+    /// The first definition, that of all functions, has the place of the form that was next.
+    private var progress: (Int, Int) { (self.definitions.count, self.definitions.first?.range.start ?? 0) }
 
     /// Where a cluster has the actors of a program; nil where its name is too long.
     package static func key(of program: String) -> DataKey? { DataKey(Self.space, program.utf8) }
