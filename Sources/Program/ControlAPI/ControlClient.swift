@@ -3,6 +3,7 @@ import NIOCore
 import NIOHTTP1
 import NIOPosix
 import NIOSSL
+import Platform
 import Synchronization
 
 /// Asks a node over HTTP, for callers that may wait: not from an event loop or a task.
@@ -60,6 +61,12 @@ package struct ControlClient: Sendable {
 
     /// How long a connection may take where another node can be asked.
     private static let connectSeconds: Int64 = 3
+
+    /// A node whose answer takes longer is asked whether it lives, and given up when that takes ``connectSeconds``.
+    private static let doubtMilliseconds: Int64 = 1_000
+
+    /// Whether a node that stands still is given up also where there is no other: the caller asks again.
+    package var isImpatient = false
 
     /// Nodes that couldn't be reached from this process: they are asked last.
     private static let unreachable = Mutex<Set<NodeAddress>>([])
@@ -124,7 +131,9 @@ package struct ControlClient: Sendable {
             client.traceparent = self.traceparent
             let connectSeconds = clients.count > 1 ? min(seconds, Self.connectSeconds) : seconds
             do throws(SendProblem) {
-                let request = Request(method, path, body, headers, receiver)
+                var request = Request(method, path, body, headers, receiver)
+                // A process that is stopped still takes connections.
+                request.checksLife = receiver == nil && (clients.count > 1 || self.isImpatient)
                 var answer = try client.sendOnce(request, seconds, connectSeconds: connectSeconds)
                 // A node that has no copy of the data names one that has.
                 if answer.status == 307, let other = answer.otherNode {
@@ -134,9 +143,9 @@ package struct ControlClient: Sendable {
                 Self.unreachable.withLock { _ = $0.remove(client.server) }
                 return answer
             } catch {
+                Self.unreachable.withLock { _ = $0.insert(client.server) }
                 // What was sent may have been done.
                 guard case .unreachable(let reason) = error else { throw .unknownOutcome }
-                Self.unreachable.withLock { _ = $0.insert(client.server) }
                 problems.append("\(client.scheme)://\(client.server): \(reason)")
             }
         }
@@ -157,6 +166,7 @@ package struct ControlClient: Sendable {
         let body: [UInt8]
         let headers: [(name: String, value: String)]
         let receiver: Receiver?
+        var checksLife = false
 
         init(
             _ method: Method,
@@ -216,6 +226,7 @@ package struct ControlClient: Sendable {
             channel.write(HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: request.body))), promise: nil)
             channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
             defer { channel.close(promise: nil) }
+            if request.checksLife { try self.waitWhileAlive(for: promise.futureResult) }
             return try promise.futureResult.wait()
         } catch {
             promise.fail(error)
@@ -227,6 +238,26 @@ package struct ControlClient: Sendable {
 }
 
 extension ControlClient {
+    private func waitWhileAlive(for answer: EventLoopFuture<Answer>) throws {
+        let hasCome = Atomic(false)
+        let news = Wakeup()
+        answer.whenComplete { _ in
+            hasCome.store(true, ordering: .releasing)
+            news.signal()
+        }
+        let question = Request(.get, "/healthz", [], [], nil)
+        // The request's own time limit ends this.
+        while true {
+            news.wait(milliseconds: Self.doubtMilliseconds)
+            if hasCome.load(ordering: .acquiring) { return }
+            let isAlive =
+                (try? self.sendOnce(question, Self.connectSeconds, connectSeconds: Self.connectSeconds)) != nil
+            guard isAlive || hasCome.load(ordering: .acquiring) else {
+                throw ChannelError.connectTimeout(.seconds(Self.connectSeconds))
+            }
+        }
+    }
+
     private static func reason(_ error: any Error) -> String {
         guard "\(error)".contains("CERTIFICATE_VERIFY_FAILED") else { return ConnectionFailure.reason(error) }
         return

@@ -8,9 +8,16 @@ package import ProgramService
 
 /// A cluster that is asked over HTTP, for programs of `weir eval`.
 package struct RemoteCluster: ClusterAccess {
-    private let client: ControlClient
+    private var client: ControlClient
 
     package init(_ client: ControlClient) { self.client = client }
+
+    /// For requests that their callers send again.
+    var impatient: RemoteCluster {
+        var cluster = self
+        cluster.client.isImpatient = true
+        return cluster
+    }
 
     private struct ProblemDocument: Decodable { let detail: String }
 

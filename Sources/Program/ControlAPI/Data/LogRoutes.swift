@@ -84,7 +84,7 @@ extension RemoteCluster: DataLog {
 
     private func post(_ body: [UInt8], to name: String) -> Result<[UInt8], ClusterError> {
         Result { () throws(ClusterError) in
-            let answer = try self.ask(.post, LogRoutes.path + name, body: body)
+            let answer = try self.impatient.ask(.post, LogRoutes.path + name, body: body)
             guard answer.status == 200 else { throw .refused("the node has no exact data: upgrade it") }
             return answer.body
         }

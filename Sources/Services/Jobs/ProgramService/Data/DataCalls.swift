@@ -36,6 +36,12 @@ struct DataCalls: DataSource {
         message: "can't read the answer of the cluster: run the same weir everywhere"
     )
 
+    static let doubt = EvaluationError.Code.host(
+        message:
+            "can't say whether it was done: the cluster hasn't answered in time; it counts once or not at all, so read "
+            + "before you write again; a longer :timeout, and all nodes in --server, outlast the loss of one"
+    )
+
     /// Why a transaction that can't conflict wasn't done.
     static func refusal(_ outcome: DataOutcome) -> EvaluationError.Code {
         guard outcome == .full else { return self.unreadable }
@@ -111,7 +117,7 @@ struct DataCalls: DataSource {
                 // Once it may have been done, no other failure says that it wasn't.
                 isInDoubt = isInDoubt || error == .unknownOutcome
                 guard error.isPassing, !self.isOver else {
-                    throw .host(message: (isInDoubt ? .unknownOutcome : error).description)
+                    throw isInDoubt ? Self.doubt : .host(message: error.description)
                 }
                 Wakeup().wait(milliseconds: Self.pauseMilliseconds)
             }

@@ -214,7 +214,7 @@ final class ProgramWriter: Sendable {
             case .conflict(read: 0):
                 let row: DataStore.Row?
                 do throws(EvaluationError.Code) { row = try calls.row(journal.key) } catch {
-                    throw error == .cancelled ? error : .host(message: ClusterError.unknownOutcome.description)
+                    throw error == .cancelled ? error : DataCalls.doubt
                 }
                 let counts = try Self.passing { () throws(ProgramJournal.Obstacle) in try journal.resolve(row) }
                 if counts { return .done(version: journal.version, items: []) }
