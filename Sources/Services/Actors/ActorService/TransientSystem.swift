@@ -66,6 +66,7 @@ package final class TransientSystem: Sendable {
             let own = ActorLane.Setting(program: program, number: number, laneCount: count, limits: setting.limits)
             return Lane(actors, own, seed: entropy.next(), log: log, board: board)
         }
+        if surroundings.isLate { board.state.withLock { $0.schedule.add(.homes(.unknown)) } }
         self.writer = try OrderedWriter(log, client: entropy.next(), whenFull: whenFull)
         try self.threads.withLock { threads throws(EnvironmentError) in
             threads = try PinnedThreads(count: count + 1, name: "weir-lane", isPinned: false) { [weak self] thread in

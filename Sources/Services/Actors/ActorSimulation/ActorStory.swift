@@ -81,7 +81,7 @@ package struct ActorStory: Sendable {
         case .letter(let letter, _): self.text(taking: letter, from: author)
         case .down(let actor, let reason):
             "hears that \(StoryText.name(actor.address(of: "", types))) has ended: \(reason)"
-        case .probe, .withdrawal, nil: nil
+        case .probe, .withdrawal, .passedOn, .arrival, nil: nil
         }
     }
 

@@ -49,6 +49,11 @@ package struct TransientHomes: Hashable, Sendable {
         (self.itself, self.nodes, self.owners) = (itself, nodes, owners)
     }
 
+    /// Of a node that doesn't know who has which keys.
+    package static let unknown = TransientHomes(itself: 0, nodes: ActorNodes(up: [], names: [:]), owners: [])
+
+    package func hasKeys(like other: TransientHomes) -> Bool { self.owners == other.owners }
+
     /// Nil where it is down.
     package func node(of actor: TransientID, _ types: [ActorType]) -> UInt32? {
         actor.withName { self.node(of: $0, isSpawned: types[actor.type].placement == .anywhere) }

@@ -7,7 +7,7 @@ internal import Engine
 final class Resident {
     /// Why the letters of an actor wait.
     enum Hold {
-        /// It isn't here, and may be soon: whoever spawns it, or the news that it is this node's, can be overtaken.
+        /// It isn't here, and may be soon: its spawn, its state, or the news that it is this node's, can be overtaken.
         case expected(until: Int64)
         indirect case waiting(Waiting)
 
@@ -65,6 +65,9 @@ final class Resident {
 
     /// Letters that came while it was held.
     var backlog = Deque<TransientLetter>()
+
+    /// So many at its front came by way of the node that it has left.
+    var passedOnCount = 0
 
     /// Replies among them that its clause may still wait for, by question, and those that it has taken.
     var early: [Int64: [UInt8]] = [:]

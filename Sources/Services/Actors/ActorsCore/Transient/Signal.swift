@@ -15,6 +15,12 @@ package enum Signal: Hashable, Sendable {
     /// Whoever has asked this question doesn't wait any more.
     case withdrawal(question: Int64)
 
+    /// A letter that came to the node which the receiver is leaving.
+    case passedOn([UInt8], isSignal: Bool)
+
+    /// The receiver itself, behind those.
+    case arrival(Luggage)
+
     /// A longer circle isn't found: its actors wait until their time is over.
     static let pathLimit = 64
 
@@ -23,6 +29,8 @@ package enum Signal: Hashable, Sendable {
         static let down: UInt8 = 1
         static let probe: UInt8 = 2
         static let withdrawal: UInt8 = 3
+        static let passedOn: UInt8 = 4
+        static let arrival: UInt8 = 5
     }
 
     /// Messages without an envelope stay plain, and take the fast way.
@@ -45,6 +53,16 @@ package enum Signal: Hashable, Sendable {
         case .withdrawal(let question):
             writer.write(Tag.withdrawal)
             writer.write(question)
+        case .passedOn(let content, let isSignal):
+            writer.write(Tag.passedOn)
+            writer.write(content)
+            writer.write(isSignal)
+        case .arrival(let luggage):
+            writer.write(Tag.arrival)
+            writer.write(luggage.state)
+            writer.write(luggage.first) { state, writer in writer.write(state) }
+            writer.write(luggage.hasCopy)
+            writer.write(luggage.watched) { actor, writer in writer.write(actor) }
         }
         return TransientLetter(to: receiver, writer.bytes, isSignal: true)
     }
@@ -71,6 +89,14 @@ package enum Signal: Hashable, Sendable {
             let path = try reader.readArray { reader throws(MessageError) in try reader.readTransient(typeCount) }
             return .probe(question: question, path: path)
         case Tag.withdrawal: return .withdrawal(question: try reader.read())
+        case Tag.passedOn: return .passedOn(try reader.readBytes(), isSignal: try reader.readFlag())
+        case Tag.arrival:
+            var luggage = Luggage(state: try reader.readBytes())
+            luggage.first = try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
+            luggage.hasCopy = try reader.readFlag()
+            luggage.watched = try reader.readArray { reader throws(MessageError) in try reader.readTransient(typeCount)
+            }
+            return .arrival(luggage)
         default: throw .invalid("a signal", offset: 0)
         }
     }
@@ -78,6 +104,13 @@ package enum Signal: Hashable, Sendable {
 
 extension Signal {
     private var content: [UInt8]? { if case .letter(.message(let content, _), _) = self { content } else { nil } }
+
+    var isOfMove: Bool {
+        switch self {
+        case .passedOn, .arrival: true
+        case .letter, .down, .probe, .withdrawal: false
+        }
+    }
 
     /// The number of the question that it replies to.
     package var question: Int64? { self.content.flatMap { NumberedReply($0)?.question } }

@@ -11,6 +11,10 @@ extension TransientActors {
         let actor = letter.receiver
         guard let signal = Signal(letter, typeCount: self.types.count) else { return }
         if case .probe(let question, let path) = signal { return self.probe(actor, question, path) }
+        if case .passedOn(let content, let isSignal) = signal {
+            return self.takeOver(TransientLetter(to: actor, content, isSignal: isSignal))
+        }
+        if case .arrival(let luggage) = signal { return self.welcome(actor, with: luggage) }
         if case .withdrawal(let question) = signal {
             if let resident = self.residents[actor], resident.asked.contains(question) {
                 resident.withdrawn.insert(question)
@@ -19,7 +23,7 @@ extension TransientActors {
         }
         guard let resident = self.residents[actor], resident.isHeld else { return self.open(signal, for: actor) }
         switch (resident.hold, signal) {
-        case (.expected, .letter(.spawn, _)) where self.isOwn(actor):
+        case (.expected, .letter(.spawn, _)) where self.isOwn(actor) && self.types[actor.type].placement == .anywhere:
             self.release(actor, resident)
             self.open(signal, for: actor)
             return self.settle(actor)
@@ -44,19 +48,25 @@ extension TransientActors {
         case .waiting(let waiting): self.resume(actor, resident, waiting)
         case .judged(let judgement): self.judge(actor, resident, judgement)
         case .expected: return
-        case nil:
-            guard let letter = resident.backlog.popFirst() else { break }
+        case nil: if let signal = self.takeFromBacklog(resident) { self.open(signal, for: actor) }
+        }
+        self.settle(actor)
+    }
+
+    /// The next letter that hasn't been taken by a clause which waited for it, and that somebody still wants taken.
+    mutating func takeFromBacklog(_ resident: Resident) -> Signal? {
+        while let letter = resident.backlog.popFirst() {
             self.heldBytes -= letter.byteCount
-            guard let signal = Signal(letter, typeCount: self.types.count) else { break }
-            if let question = signal.question, resident.taken.remove(question) != nil { break }
+            guard let signal = Signal(letter, typeCount: self.types.count) else { continue }
+            if let question = signal.question, resident.taken.remove(question) != nil { continue }
             if let question = signal.ownQuestion, resident.asked.remove(question) != nil,
                 resident.withdrawn.remove(question) != nil
             {
-                break
+                continue
             }
-            self.open(signal, for: actor)
+            return signal
         }
-        self.settle(actor)
+        return nil
     }
 
     /// Tells the lane whether an actor is held, and puts it in line where it has letters left.
@@ -83,7 +93,7 @@ extension TransientActors {
             guard self.residents[actor]?.watched.remove(other) != nil else { return }
             self.settle(actor)
             self.give(ActorMessage.down(self.address(of: other), reason: reason), Envelope(), to: actor)
-        case .letter, .probe, .withdrawal: break
+        case .letter, .probe, .withdrawal, .passedOn, .arrival: break
         }
     }
 

@@ -24,19 +24,30 @@ extension TransientActors {
         }
         let isSpawned = self.types[actor.type].placement == .anywhere
         switch (self.isOwn(actor), signal) {
+        case (false, _) where self.isLeaving(actor): self.passOn(signal, to: actor)
+        case (true, _) where self.mayArrive(actor): self.hold(signal, for: actor, until: self.removals.end)
         case (true, .letter(.spawn(let state), _)): return self.begin(actor, state, for: signal)
         case (true, .letter(.message, _)) where !isSpawned: return self.begin(actor, nil, for: signal)
         case (true, _) where !isSpawned || self.ended.all.contains(actor):
             self.turnAway(signal, from: actor, Self.goneReason)
-        default:
-            let (resident, letter) = (self.resident(actor), signal.letter(to: actor))
-            let end = self.moment.now + Self.graceMilliseconds
-            resident.hold = .expected(until: end)
-            resident.backlog.prepend(letter)
-            self.heldBytes += letter.byteCount
-            self.look(at: actor, by: end)
+        default: self.hold(signal, for: actor, until: self.moment.now + Self.graceMilliseconds)
         }
         return false
+    }
+
+    private mutating func hold(_ signal: Signal, for actor: TransientID, until end: Int64) {
+        let letter = signal.letter(to: actor)
+        self.expect(actor, until: end).backlog.prepend(letter)
+        self.heldBytes += letter.byteCount
+    }
+
+    /// Holds the letters of an actor that isn't here.
+    @discardableResult
+    mutating func expect(_ actor: TransientID, until end: Int64) -> Resident {
+        let resident = self.resident(actor)
+        resident.hold = .expected(until: end)
+        self.look(at: actor, by: end)
+        return resident
     }
 
     private mutating func begin(_ actor: TransientID, _ given: [UInt8]?, for signal: Signal) -> Bool {
@@ -66,7 +77,7 @@ extension TransientActors {
         return try self.machine.initialState(of: actor.type, for: address, at: moment)
     }
 
-    private mutating func turnAway(_ signal: Signal, from actor: TransientID, _ reason: String) {
+    mutating func turnAway(_ signal: Signal, from actor: TransientID, _ reason: String) {
         switch signal {
         case .letter(.message(let content, _), _): self.refuse(Resident.Delivery(content: content), to: actor, reason)
         case .letter(.watch(let watcher), let will):
@@ -75,7 +86,7 @@ extension TransientActors {
                 that: actor,
                 reason == Will.reason ? reason : "gone"
             )
-        case .letter, .down, .probe, .withdrawal: break
+        case .letter, .down, .probe, .withdrawal, .passedOn, .arrival: break
         }
     }
 
@@ -83,6 +94,9 @@ extension TransientActors {
     mutating func giveUp(on actor: TransientID, _ resident: Resident) {
         let reason = self.isOwn(actor) ? Self.goneReason : "it isn't on the node that its sender knows"
         self.release(actor, resident)
+        // It begins anew.
+        guard !self.isOwn(actor) || self.types[actor.type].placement == .anywhere else { return self.settle(actor) }
+        self.lane.remove(actor)
         for letter in exchange(&resident.backlog, with: []) {
             self.heldBytes -= letter.byteCount
             if let signal = Signal(letter, typeCount: self.types.count) { self.turnAway(signal, from: actor, reason) }
@@ -109,7 +123,7 @@ extension TransientActors {
         if let will = self.willKey(of: watcher) { self.effects.append(.write([.remove(will)])) }
     }
 
-    private func willKey(of watcher: Resident.Watcher) -> DataKey? {
+    func willKey(of watcher: Resident.Watcher) -> DataKey? {
         watcher.will.flatMap { Will.key(ofWatch: $0, in: self.program) }
     }
 
@@ -142,26 +156,6 @@ extension TransientActors {
         guard self.types[actor.type].placement == .anywhere, self.ended.all.insert(actor).inserted else { return }
         self.ended.order.append(actor)
         if self.ended.order.count > Self.endedLimit { self.ended.all.remove(self.ended.order.removeFirst()) }
-    }
-
-    /// Nodes have come or gone: actors end here whose keys are another's now.
-    mutating func move(to homes: TransientHomes) {
-        let (before, types) = (self.lane.homes, self.types)
-        self.lane.use(homes)
-        self.machine.use(homes.nodes)
-        for actor in self.actors(where: { homes.node(of: $0, types) != homes.itself }) {
-            self.end(actor, "another node has taken its key over")
-        }
-        self.lose(because: Will.reason) { actor in
-            before.node(of: actor, types).map { $0 != homes.itself && homes.nodes?.up.contains($0) == false } ?? false
-        }
-        for actor in self.patients.sorted(by: TransientID.precedes) {
-            guard let resident = self.residents[actor], case .expected = resident.hold, self.isOwn(actor),
-                types[actor.type].placement != .anywhere
-            else { continue }
-            self.release(actor, resident)
-            self.settle(actor)
-        }
     }
 
     /// Tells whoever watches or waits for actors that are out of reach.

@@ -97,7 +97,8 @@ extension TransientActors {
             self.waitingCount -= 1
             if waiting.work != nil { self.tickets[waiting.number] = nil }
         case .judged(let judgement): if let ticket = judgement.verdict?.ticket { self.tickets[ticket] = nil }
-        case .expected, nil: break
+        case .expected: resident.passedOnCount = 0
+        case nil: break
         }
         self.patients.remove(actor)
         if self.patients.isEmpty { self.nextLook = nil }
@@ -153,7 +154,7 @@ extension TransientActors {
 
     private func dueTime(of actor: TransientID) -> Int64 {
         switch self.residents[actor]?.hold {
-        case .expected(let end): end
+        case .expected(let end): self.mayArrive(actor) ? max(end, self.removals.end) : end
         case .waiting(let waiting): waiting.dueTime
         case .judged, nil: .max
         }

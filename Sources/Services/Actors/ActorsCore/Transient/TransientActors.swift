@@ -6,8 +6,8 @@ internal import HeapModule
 
 /// Decides what comes of the actors of a lane, which aren't durable: who begins, waits, fails and ends.
 ///
-/// Plain messages stay in the ``ActorLane``. A letter goes to one node and is never passed on, so it comes at most once, and in
-/// the order of its sender (`docs/decisions/0081-actors-that-arent-durable-stay-on-their-node.md`).
+/// Plain messages stay in the ``ActorLane``. A letter comes at most once, and in the order of its sender
+/// (`docs/decisions/0081-actors-that-arent-durable-live-in-lanes.md`).
 package struct TransientActors: ~Copyable {
     /// What happens besides letters.
     package enum Input: Sendable {
@@ -96,6 +96,8 @@ package struct TransientActors: ~Copyable {
     /// Spawned actors that ended last: their letters fail at once.
     var ended = (order: Deque<TransientID>(), all: Set<TransientID>())
 
+    var removals = Removals()
+
     package private(set) var roundCount = 0
 
     /// Messages that failed, or that no clause took.
@@ -132,14 +134,17 @@ package struct TransientActors: ~Copyable {
     package var hasWork: Bool { self.lane.waitingBytes > 0 || !self.ready.isEmpty }
 
     /// Whether nothing will happen unless a letter comes.
-    package var isIdle: Bool { !self.hasWork && self.timers.isEmpty && self.patients.isEmpty && self.tickets.isEmpty }
+    package var isIdle: Bool {
+        !self.hasWork && self.timers.isEmpty && self.patients.isEmpty && self.tickets.isEmpty
+            && self.removals.departure == nil
+    }
 
     package var nextTimer: Int64? { self.timers.min?.time }
 
     /// When it needs a round, though nothing has come.
     package var deadline: Int64? {
-        guard let timer = self.nextTimer, let look = self.nextLook else { return self.nextTimer ?? self.nextLook }
-        return min(timer, look)
+        let time = min(self.nextTimer ?? .max, self.nextLook ?? .max, self.removals.departure ?? .max)
+        return time == .max ? nil : time
     }
 
     package func state(of actor: TransientID) -> [UInt8]? { self.lane.state(of: actor) }
@@ -169,7 +174,12 @@ package struct TransientActors: ~Copyable {
             let halt = self.lane.run()
             self.takeAnswers()
             switch halt {
-            case .empty, .busy: return self.takeEffects()
+            case .empty:
+                // Behind all letters that are here.
+                guard !moment.world.isBrief, self.sendLeavingActors() else { return self.takeEffects() }
+            case .busy:
+                if !moment.world.isBrief { self.sendLeavingActors(isBusy: true) }
+                return self.takeEffects()
             case .letter(let letter): self.deliver(letter)
             case .clause(let letter, let outcome):
                 self.conclude(outcome, Resident.Delivery(content: letter.content), of: letter.receiver)

@@ -24,6 +24,9 @@ final class ActorHosts: DataFollower, DataNeighbour {
 
         /// Jobs that haven't ended.
         var jobs: Set<UInt64> = []
+
+        /// When this node first had a share of the work.
+        var arrival: Duration?
     }
 
     private struct Host {
@@ -44,6 +47,10 @@ final class ActorHosts: DataFollower, DataNeighbour {
     private let echo: (@Sendable (String) -> Void)?
     private let note: @Sendable (String) -> Void
     private let state = Mutex(State())
+    private let clock = SystemMonotonicClock()
+
+    /// Programs that a node finds within so long after its arrival may be older than that.
+    private static let catchingUp = Duration.seconds(10)
 
     /// By the names of programs; changed on the thread alone.
     private let hosts = Mutex<[String: Host]>([:])
@@ -93,6 +100,7 @@ final class ActorHosts: DataFollower, DataNeighbour {
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
         let hasNews = self.state.withLock { state in
+            if state.arrival == nil, places.all.contains(places.itself) { state.arrival = self.clock.now }
             let changes = state.seen.flatMap { store.changes.after($0) }
             state.seen = store.changes.newest
             var keys: [DataKey] = []
@@ -176,6 +184,8 @@ final class ActorHosts: DataFollower, DataNeighbour {
             }
             surroundings.recorder = self.recorder
             surroundings.directory = self.directory
+            surroundings.isLate =
+                self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true
             surroundings.transmit = { [data = self.data] in data.tell($0, to: $1) }
             let system =
                 try earlier
