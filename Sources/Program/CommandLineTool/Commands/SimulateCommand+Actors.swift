@@ -23,11 +23,16 @@ extension SimulateCommand {
             for job in checked.program.jobNames {
                 console.note("warning: \(job) isn't simulated: only the actors of this program are")
             }
-            let search = try simulation.search(seeds, cutLimit: self.runs == nil ? Self.cutRuns : .max)
+            let search = try simulation.search(
+                seeds,
+                cutLimit: self.runs == nil ? Self.cutRuns : .max,
+                losesMemory: self.loseMemory
+            )
             let conditions = checked.program.invariantRanges.mapValues { range in
                 String(decoding: checked.source.bytes[range.start..<range.end], as: UTF8.self)
             }
-            let report = ActorStoryReport(path: self.program.job, search: search, conditions: conditions)
+            var report = ActorStoryReport(path: self.program.job, search: search, conditions: conditions)
+            if self.loseMemory { report.flags = " --lose-memory" }
             if self.json { console.write(report.document.text) } else { console.write(text: report.text) }
             return search.finding == nil ? .done : .failed
         } catch {

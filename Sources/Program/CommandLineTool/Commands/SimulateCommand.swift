@@ -50,6 +50,9 @@ struct SimulateCommand: ToolCommand {
     @Option(parsing: .unconditional, help: ArgumentHelp("Workers that a run loses at most.", valueName: "n"))
     var losses = 8
 
+    @Flag(help: "Lose the actors that aren't durable at some moment of a run, as a node that dies does.")
+    var loseMemory = false
+
     @Flag(help: "Print a JSON array with an object for each run.")
     var json = false
 

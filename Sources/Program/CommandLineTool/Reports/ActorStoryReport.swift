@@ -11,6 +11,9 @@ struct ActorStoryReport {
     /// What invariants say, by their names.
     let conditions: [String: String]
 
+    /// Those that a run depends on, each behind a space.
+    var flags = ""
+
     // MARK: For people
 
     var text: String {
@@ -27,12 +30,18 @@ struct ActorStoryReport {
         }
         lines.append("")
         lines += self.end(of: finding.failure).split(separator: "\n").map { "      \($0)" }
-        if let seed = finding.seed { lines += ["", "again: weir sim \(self.path) --seed \(seed) --runs 1"] }
+        if let seed = finding.seed {
+            lines += ["", "again: weir sim \(self.path) --seed \(seed) --runs 1\(self.flags)"]
+        }
         return lines.joined(separator: "\n") + "\n"
     }
 
     private var praise: String {
-        let text = "\(self.search.runCount) runs, and nothing went wrong\n"
+        var text = "\(self.search.runCount) runs, and nothing went wrong\n"
+        if let refusal = self.search.refusal {
+            text = "\(self.search.runCount) runs, and no invariant broke\n"
+            text += "in \(self.search.refusalCount) of them a message failed; the first: \(refusal)\n"
+        }
         guard self.search.cutCount > 0 else { return text }
         let count = self.search.cutCount == self.search.runCount ? "all" : "\(self.search.cutCount)"
         return text + "\(count) of them were ended after \(SimulatedActors.changesLimit) changes: the program goes on\n"
@@ -59,6 +68,7 @@ struct ActorStoryReport {
         return .object([
             .init("runs", .integer(Int64(self.search.runCount))),
             .init("endedRuns", .integer(Int64(self.search.cutCount))),
+            .init("runsWithFailedMessages", .integer(Int64(self.search.refusalCount))),
             .init("failure", .text(finding?.failure.title)),
             .init("reason", .text(finding.map { self.end(of: $0.failure) })),
             .init("seed", finding?.seed.map { .integer(Int64(bitPattern: $0)) } ?? .null),

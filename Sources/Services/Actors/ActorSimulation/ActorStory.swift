@@ -68,6 +68,13 @@ package struct ActorStory: Sendable {
         return transaction.operations.compactMap { self.text($0, of: nil, before) }
     }
 
+    /// What a transaction has read of maps, which it finds in `store` if it counts.
+    func reads(in transaction: DataTransaction, of store: DataStore) -> [String] {
+        transaction.reads.filter { StoryText.form(of: $0.key) == "map" }.map { read in
+            "reads \(StoryText.name(read.key)): \(store[read.key].map { StoryText.text($0.value) } ?? "nothing")"
+        }.sorted()
+    }
+
     static func text(of line: ActorStep.Line) -> String {
         "\(line.kind == .printed ? "prints" : "logs"): \(StoryText.shortened(String(decoding: line.text, as: UTF8.self)))"
     }

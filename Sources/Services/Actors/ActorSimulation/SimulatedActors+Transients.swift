@@ -15,22 +15,56 @@ extension SimulatedActors {
         _ = self.transients?.collect(called: author)
     }
 
-    /// Gives an actor a letter; it goes on until its clause has ended, or waits for an answer.
+    /// Gives an actor a letter, or what came of its commit; it goes on until its clause has ended, or waits.
     mutating func deliver(_ choice: Int) {
-        guard let choices = self.transients?.choices, !choices.isEmpty,
-            let sent = self.transients?.remove(at: choices[choice % choices.count]),
-            let address = self.transients?.address(of: sent.letter.receiver)
-        else { return }
-        let before = self.state(of: address)
+        guard let transients = self.transients, transients.choiceCount > 0 else { return }
+        let place = choice % transients.choiceCount
+        guard place >= transients.commits.count else { return self.conclude(transients.commits.remove(at: place)) }
+        let sent = transients.remove(at: transients.choices[place - transients.commits.count])
+        let details = self.round(of: sent.letter.receiver) { $0.deliver(sent.letter) }
+        if let text = self.story?.text(taking: sent.signal, from: sent.author, by: transients.types) {
+            self.story?.add("\(StoryText.name(transients.address(of: sent.letter.receiver))) \(text)", details)
+        }
+        self.changed()
+    }
+
+    private mutating func conclude(_ commit: SimulatedTransients.Commit) {
+        let name = commit.actor.flatMap { self.transients?.address(of: $0) }.map { StoryText.name($0) }
+        let reads = self.story?.reads(in: commit.transaction, of: self.log.store) ?? []
+        var (outcome, details) = self.commit(commit.transaction, of: name)
+        if case .done = outcome { details = reads + details } else { details = ["finds that others were faster"] }
+        // Invariants hold between the transactions of a clause.
+        self.changed()
+        if self.failure == nil {
+            details += self.round(of: commit.actor) { $0.take(.committed(ticket: commit.ticket, outcome, reason: "")) }
+        }
+        if !details.isEmpty { self.story?.add("\(name ?? "an actor") goes on", details) }
+        self.changed()
+    }
+
+    /// - Returns: What an actor does when something has happened to it, for people.
+    private mutating func round(of actor: TransientID?, _ event: (inout TransientActors) -> Void) -> [String] {
+        guard let transients = self.transients else { return [] }
+        let address = actor.map { transients.address(of: $0) }
+        let before = address.flatMap { self.state(of: $0) }
         self.beginRound()
-        self.transients?.actors.deliver(sent.letter)
-        var details = self.endRound(of: sent.letter.receiver, called: StoryText.name(address))
-        if let before, let after = self.transients?.state(of: address), after != before {
+        event(&transients.actors)
+        var details = self.endRound(of: actor, called: address.map { StoryText.name($0) })
+        if let before, let after = address.flatMap({ transients.state(of: $0) }), after != before {
             details.append("state: \(StoryText.text(before)) → \(StoryText.text(after))")
         }
-        if let text = self.story?.text(taking: sent.signal, from: sent.author, by: self.transients?.types ?? []) {
-            self.story?.add("\(StoryText.name(address)) \(text)", details)
+        return details
+    }
+
+    /// All of them are gone with their letters, and those hear of it who ask or watch from outside.
+    mutating func loseMemory() {
+        guard let lost = self.transients else { return }
+        self.transients = lost.makeSuccessor()
+        var details: [String] = []
+        for transaction in Will.executions(of: self.program, in: self.log.store, isGone: { _ in true }) {
+            details += self.commit(transaction, of: "a lost node").details
         }
+        self.story?.add("the node is lost that has the actors which aren't durable", details)
         self.changed()
     }
 
@@ -42,7 +76,7 @@ extension SimulatedActors {
 
     /// Whether no letter can be taken.
     private var isQuiet: Bool {
-        self.transients?.choices.isEmpty != false
+        (self.transients?.choiceCount ?? 0) == 0
             && self.log.store.filledQueues(in: ActorAddress.space(of: self.program)).isEmpty
     }
 
@@ -75,7 +109,7 @@ extension SimulatedActors {
             self.transients?.actors.read(from: StoreCopy(self.log.store))
             self.transients?.actors.advanceAll()
             guard let effects = self.transients?.actors.takeEffects(), !effects.isEmpty else { break }
-            for effect in effects { details += self.perform(effect, of: author) }
+            for effect in effects { details += self.perform(effect, of: sender, called: author) }
         }
         for sent in self.transients?.collect(from: sender, called: author) ?? [] {
             guard case .letter(let letter, _)? = sent.signal,
@@ -88,19 +122,24 @@ extension SimulatedActors {
         return details
     }
 
-    private mutating func perform(_ effect: TransientActors.Effect, of author: String?) -> [String] {
+    private mutating func perform(
+        _ effect: TransientActors.Effect,
+        of actor: TransientID?,
+        called author: String?
+    ) -> [String] {
         switch effect {
         case .write(let operations): return self.commit(DataTransaction(operations: operations), of: author).details
         case .answer(let question, let answer):
             let operations = question.operations(giving: answer, in: self.program)
             return self.commit(DataTransaction(operations: operations), of: author).details
         case .commit(let ticket, let transaction):
-            let (outcome, details) = self.commit(transaction, of: author)
-            // Invariants hold between the transactions of a clause.
-            self.changed()
-            self.transients?.actors.take(.committed(ticket: ticket, outcome, reason: ""))
-            return details
-        case .line(let line): return self.story == nil ? [] : [ActorStory.text(of: line)]
+            self.transients?.commits.append(
+                SimulatedTransients.Commit(ticket: ticket, transaction: transaction, actor: actor)
+            )
+            return []
+        case .line(let line):
+            if self.transients?.actors.refusalCount != 0 { self.noteRefusal(among: [line]) }
+            return self.story == nil ? [] : [ActorStory.text(of: line)]
         case .lane, .node, .span: return []
         }
     }

@@ -83,6 +83,9 @@ package struct SimulatedActors: ~Copyable {
     package private(set) var moves: [SimulatedMove] = []
     package private(set) var failure: Failure?
 
+    /// Why the first message failed that did; programs may mean that.
+    package private(set) var refusal: String?
+
     /// What happened, where somebody wants to read it.
     package internal(set) var story: ActorStory?
 
@@ -186,7 +189,7 @@ package struct SimulatedActors: ~Copyable {
         guard let calm = self.calmMove(isProgramWaiting) else { return nil }
         let isForced = isProgramWaiting ? calm == .pass : calm == .program && !self.log.store.hasDeadlines
         let turnCounts = self.hosts.map { $0.isUp ? $0.turns.count : nil }
-        let letterCount = self.transients?.choices.count ?? 0
+        let letterCount = self.transients?.choiceCount ?? 0
         let move = isForced ? calm : self.mischief.next(turnCounts, letterCount, isProgramWaiting: isProgramWaiting)
         self.moves.append(move)
         return move
@@ -202,7 +205,7 @@ package struct SimulatedActors: ~Copyable {
             }
             if let late { return .hear(host: late, count: .max) }
             // They may write to each other for ever.
-            let hasLetters = self.transients?.choices.isEmpty == false
+            let hasLetters = (self.transients?.choiceCount ?? 0) > 0
             if hasLetters, self.changeCount.isMultiple(of: 2) { return .deliver(choice: 0) }
             let turns = self.hosts.enumerated().flatMap { host, state in
                 state.turns.enumerated().map { (number: $1.letters[0].number, host: host, choice: $0) }
@@ -222,6 +225,7 @@ package struct SimulatedActors: ~Copyable {
         case .hear(let host, let count): self.hear(host % self.hosts.count, count)
         case .work(let host, let choice, let isUnheard): self.work(host % self.hosts.count, choice, isUnheard)
         case .deliver(let choice): self.deliver(choice)
+        case .loseMemory: self.loseMemory()
         case .stop(let host):
             let host = host % self.hosts.count
             guard self.hosts[host].isUp else { return }
@@ -292,6 +296,7 @@ package struct SimulatedActors: ~Copyable {
             // It is told when the actor gets it. All that the log passes on keeps its order.
             return self.pass(actor.passed, from: self.story?.author(of: letter))
         }
+        if actor.refusalCount > 0 { self.noteRefusal(among: actor.lines) }
         var endless: Int64?
         if let failure = actor.failure, case .stepLimit(let steps) = failure.code { endless = steps }
         if let before {
@@ -308,6 +313,11 @@ package struct SimulatedActors: ~Copyable {
         }
         if let endless { self.fail(.endless(actor: ActorAddress(turn.mailbox)?.type ?? "", steps: endless)) }
         self.changed()
+    }
+
+    mutating func noteRefusal(among lines: [ActorStep.Line]) {
+        guard self.refusal == nil, let line = lines.last(where: { $0.kind == .error }) else { return }
+        self.refusal = StoryText.shortened(String(decoding: line.text, as: UTF8.self))
     }
 
     private func state(of mailbox: DataKey, in store: DataStore, at moment: ActorMoment) -> [UInt8]? {

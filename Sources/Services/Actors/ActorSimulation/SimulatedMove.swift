@@ -11,8 +11,10 @@ package enum SimulatedMove: Hashable, Sendable {
     case hear(host: Int, count: Int)
     /// A host gives a message to one of the actors whose turn it is; `isUnheard`: It never learns what came of it.
     case work(host: Int, choice: Int, isUnheard: Bool)
-    /// An actor that isn't durable gets one of the letters that may come next.
+    /// An actor that isn't durable gets one of the letters that may come next, or what came of its commit.
     case deliver(choice: Int)
+    /// The node of all such actors is lost, and begins again.
+    case loseMemory
     case stop(host: Int)
     case start(host: Int)
     /// Time passes until something is due.
@@ -26,6 +28,9 @@ package struct SimulatedSchedule: Hashable, Sendable {
 
     /// Then everybody does what is next, one after the other; nil: all moves are drawn from the seed.
     package var moves: [SimulatedMove]?
+
+    /// Whether ``SimulatedMove/loseMemory`` is drawn: most programs don't mean to outlast that.
+    package var losesMemory = false
 
     package static let hostsLimit = 3
 
@@ -88,6 +93,9 @@ struct Mischief {
     private let unheardPercent: Int
     private var random: SplitMix64
 
+    /// Draws until the memory is lost; nil: it isn't, or was.
+    private var lossCountdown: Int?
+
     init(_ schedule: SimulatedSchedule) {
         var random = SplitMix64(seed: ~schedule.seed)
         func pick(_ choices: [Int]) -> Int { choices[random.next(in: 0..<choices.count)] }
@@ -96,13 +104,22 @@ struct Mischief {
         self.stopPercent = schedule.hostCount > 1 ? pick([0, 0, 2, 8]) : 0
         self.delayPercent = pick([0, 30, 80])
         self.unheardPercent = pick([0, 0, 10])
+        if schedule.losesMemory {
+            let longest = pick([10, 40, 200, 1_000])
+            self.lossCountdown = random.next(in: 0..<longest)
+        }
         self.random = random
     }
 
     /// `turnCounts`: For each host how many actors could go on; nil where it is down.
     ///
-    /// `letterCount`: The choices among letters for actors that aren't durable.
+    /// `letterCount`: The choices among letters and commits of actors that aren't durable.
     mutating func next(_ turnCounts: [Int?], _ letterCount: Int, isProgramWaiting: Bool) -> SimulatedMove {
+        self.lossCountdown? -= 1
+        if self.lossCountdown == -1 {
+            self.lossCountdown = nil
+            return .loseMemory
+        }
         let number = self.random.next(in: (isProgramWaiting ? self.programPercent : 0)..<100)
         var limit = self.programPercent
         if number < limit { return .program }

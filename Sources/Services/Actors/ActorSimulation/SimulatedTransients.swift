@@ -4,7 +4,7 @@ internal import Engine
 
 /// The actors of a simulation that aren't durable: one real lane, whose letters come in any order that keeps that of each sender.
 ///
-/// Their node is never lost.
+/// Other actors go on while a clause waits for the log.
 final class SimulatedTransients {
     /// A letter that is under way.
     struct Sent {
@@ -18,21 +18,40 @@ final class SimulatedTransients {
         let author: String?
     }
 
+    /// What a clause has done with exact data, on its way to the log.
+    struct Commit {
+        let ticket: Int64
+        let transaction: DataTransaction
+        let actor: TransientID?
+    }
+
     var actors: TransientActors
+    var commits: [Commit] = []
     private(set) var types: [ActorType]
     private(set) var letters: [Sent] = []
     let program: String
+    private var compiled: CompiledActors
+    private let limits: MachineLimits
+    private let seed: UInt64
 
     init(_ actors: CompiledActors, of program: String, limits: MachineLimits, seed: UInt64) {
         self.actors = TransientActors(actors, ActorLane.Setting(program: program, limits: limits), seed: seed) { false }
         self.types = actors.types
-        self.program = program
+        (self.program, self.compiled, self.limits, self.seed) = (program, actors, limits, seed)
+    }
+
+    /// The same node with an empty memory.
+    func makeSuccessor() -> SimulatedTransients {
+        SimulatedTransients(self.compiled, of: self.program, limits: self.limits, seed: self.seed &+ 1)
     }
 
     func use(_ actors: CompiledActors) {
         self.actors.take(.actors(actors))
-        self.types = actors.types
+        (self.compiled, self.types) = (actors, actors.types)
     }
+
+    /// What can happen next: the commits, then the letters.
+    var choiceCount: Int { self.commits.count + self.choices.count }
 
     /// The places of the letters that can come next.
     var choices: [Int] {

@@ -26,11 +26,16 @@ package struct ProgramSimulation: Sendable {
 
         /// Those that were ended, as the program might go on for ever.
         package var cutCount = 0
+
+        /// Those in which a message failed, and why the first one did.
+        package var refusalCount = 0
+        package var refusal: String?
     }
 
-    private struct Run {
+    fileprivate struct Run {
         let failure: SimulatedActors.Failure?
         let isCut: Bool
+        let refusal: String?
         let moves: [SimulatedMove]
         let story: [ActorStory.Event]
     }
@@ -54,24 +59,27 @@ package struct ProgramSimulation: Sendable {
     /// - Parameters:
     ///   - seeds: A schedule for each; they are tried in their order, and before them one in which nothing disturbs.
     ///   - cutLimit: So many runs are enough that had to be ended.
+    ///   - losesMemory: Whether the node of the actors that aren't durable is lost at some time.
     /// - Returns: What was found, and how many schedules that took.
     /// - Throws: The program can't be simulated.
     package func search(
         _ seeds: some Sequence<UInt64>,
-        cutLimit: Int = .max
+        cutLimit: Int = .max,
+        losesMemory: Bool = false
     ) throws(ProgramProblem) -> Search {
         var search = Search()
         let calm = try self.run(.calm)
-        search.add(calm.isCut)
+        search.add(calm)
         if let failure = calm.failure {
             let story = try self.run(.calm, tellsStory: true).story
             search.finding = Finding(failure: failure, seed: nil, story: story)
             return search
         }
         for seed in seeds where search.cutCount < cutLimit {
-            let schedule = SimulatedSchedule(seed: seed)
+            var schedule = SimulatedSchedule(seed: seed)
+            schedule.losesMemory = losesMemory
             let run = try self.run(schedule)
-            search.add(run.isCut)
+            search.add(run)
             guard let failure = run.failure else { continue }
             let tryLimit = failure.isEndless ? Self.endlessShorteningLimit : Self.shorteningLimit
             let short = schedule.shortened(run.moves, tryLimit: tryLimit) { shorter in
@@ -103,14 +111,16 @@ package struct ProgramSimulation: Sendable {
         case .failed(let reason): log.fail(.program(reason))
         case .refused(let diagnostics): throw .refused(diagnostics)
         }
-        return Run(failure: log.failure, isCut: log.isCut, moves: log.moves, story: log.story)
+        return Run(failure: log.failure, isCut: log.isCut, refusal: log.refusal, moves: log.moves, story: log.story)
     }
 }
 
 extension ProgramSimulation.Search {
-    fileprivate mutating func add(_ isCut: Bool) {
+    fileprivate mutating func add(_ run: ProgramSimulation.Run) {
         self.runCount += 1
-        if isCut { self.cutCount += 1 }
+        if run.isCut { self.cutCount += 1 }
+        if run.refusal != nil { self.refusalCount += 1 }
+        self.refusal = self.refusal ?? run.refusal
     }
 }
 

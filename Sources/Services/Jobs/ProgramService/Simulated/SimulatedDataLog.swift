@@ -30,6 +30,7 @@ package final class SimulatedDataLog: DataLog, WallClock {
     var isCut: Bool { self.state.withLock { $0.actors.isCut } }
     var isOver: Bool { self.state.withLock { $0.actors.isOver } }
     var failure: SimulatedActors.Failure? { self.state.withLock { $0.actors.failure } }
+    var refusal: String? { self.state.withLock { $0.actors.refusal } }
     var moves: [SimulatedMove] { self.state.withLock { $0.actors.moves } }
     var story: [ActorStory.Event] { self.state.withLock { $0.actors.story?.events ?? [] } }
 
