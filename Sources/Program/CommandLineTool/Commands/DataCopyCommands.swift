@@ -13,7 +13,9 @@ struct ExportDataCommand: ToolCommand {
         abstract: "Print a map or a queue as lines of JSON, as it is at one moment.",
         discussion: """
             An entry of a map is {"key": "ann", "value": {"age": 30}}, an item of a queue {"value": 5}. \
-            "milliseconds" is how long it stays, or until when it waits.
+            "milliseconds" is how long it stays, or until when it waits. JSON has fewer kinds of values: \
+            keywords and symbols become strings, as do keys inside values, sets lists, and NaN null. \
+            'weir data save' keeps everything as it is.
 
               weir data export map:users > users.jsonl
             """
