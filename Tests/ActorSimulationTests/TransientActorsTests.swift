@@ -71,11 +71,12 @@ import Testing
             ((hire) (let ((w (spawn-actor worker :node 2))) (watch w) (become w)))
             ((ask name) (println (try (await (? state (list name))) (catch e (:message e)))))
             ((tell) (! state (ping)))
+            ((fire) (! state (quit)))
             ((show) (println (nil? state)))
             ((count n) (println (count (map inc (range n)))))
             ((down _ why) (println "down:" why))))
         (define-distributed-actor worker
-          (receive ((ping reply-to) (! reply-to "pong")) ((ping) (println "ping")) ((mute _reply-to) nil)))
+          (receive ((ping reply-to) (! reply-to "pong")) ((ping) (println "ping")) ((mute _reply-to) nil) ((quit) (stop))))
         """
 
     @Test func `an actor waits for one on another node`() throws {
@@ -136,17 +137,45 @@ import Testing
         #expect(nodes.lines == ["worker didn't take ping: there is no such actor any more"])
     }
 
-    @Test func `an actor begins anew on the node that has its key, with the messages that were early`() throws {
+    @Test func `an actor follows its key with its state and whom it watches, and takes the messages that were early`()
+        throws
+    {
         let nodes = try Nodes(Self.program)
         try nodes.send("(hire)")
         try nodes.send("(show)", on: 2)
-        let before = nodes.lines
 
         nodes.agree(up: [1, 2], owner: 2)
+        let before = nodes.lines
+        nodes.pass(TransientActors.lingerMilliseconds)
+        try nodes.send("(fire)", on: 2)
 
         #expect(before.isEmpty)
-        #expect(nodes.lines == ["true"])
+        #expect(nodes.lines == ["false", "down: stopped"])
         #expect(nodes.nodes[0].actors.states.isEmpty)
+    }
+
+    @Test func `an actor begins anew where its state doesn't come, and at once where its node is down`() throws {
+        let (silent, down) = (try Nodes(Self.program), try Nodes(Self.program))
+        for nodes in [silent, down] { try nodes.send("(hire)") }
+
+        silent.isConnected = false
+        silent.agree(up: [1, 2], owner: 2)
+        down.agree(up: [2], owner: 2)
+        for nodes in [silent, down] { try nodes.send("(show)", on: 2) }
+        let before = silent.lines
+        silent.pass(TransientActors.arrivalMilliseconds)
+
+        #expect(before.isEmpty && silent.lines == ["true"] && down.lines == ["true"])
+    }
+
+    @Test func `a clause that waits fails when its actor moves, and the messages behind it go along`() throws {
+        let nodes = try Nodes(Self.program)
+        for message in ["(hire)", "(ask mute)", "(show)"] { try nodes.send(message) }
+
+        nodes.agree(up: [1, 2], owner: 2)
+        nodes.pass(TransientActors.lingerMilliseconds)
+
+        #expect(nodes.lines == ["boss didn't take ask: it has moved to another node meanwhile", "false"])
     }
 
     @Test func `a brief round leaves a long clause to the next one, which runs it once`() throws {
