@@ -8,8 +8,12 @@ extension Machine where Host: ~Copyable {
     /// - Parameters:
     ///   - program: Has the functions whose `define` is still to be evaluated.
     ///   - range: The next form: it tells how far the program has come.
-    /// - Returns: One more of what ``CompiledActors`` are made of.
-    package func namedFunctions(of program: Program, before range: SourceRange) -> ActorDefinition {
+    /// - Returns: One more of what ``CompiledActors`` are made of, and the globals that aren't defined yet and that those
+    ///   functions use which the program passes around.
+    package func namedFunctions(
+        of program: Program,
+        before range: SourceRange
+    ) -> (definition: ActorDefinition, lacked: Set<String>) {
         var written: [String: Lambda] = [:]
         for form in program.forms {
             if case .define(let name, let value) = form.kind, case .lambda(let lambda) = value.kind {
@@ -32,10 +36,23 @@ extension Machine where Host: ~Copyable {
                 if seen.insert(used).inserted { waiting.append(used) }
             }
         }
+        let needed = Self.names(reachedFrom: program.passedGlobalNames, among: values)
+        let lacked = Set(refused.filter { self.global($0) == nil && needed.contains($0) })
         while let name = refused.popLast() {
             refused += (users[name] ?? []).filter { values.removeValue(forKey: $0) != nil }
         }
-        return ActorDefinition(functions: values, range: range)
+        return (ActorDefinition(functions: values, range: range), lacked)
+    }
+
+    private static func names(reachedFrom first: Set<String>, among values: [String: Constant]) -> Set<String> {
+        var reached = first.filter { values[$0] != nil }
+        var waiting = Array(reached)
+        while let name = waiting.popLast() {
+            waiting += (values[name]?.closures ?? []).flatMap(\.reachableGlobalNames).filter {
+                reached.insert($0).inserted
+            }
+        }
+        return reached
     }
 
     private func constant(_ value: Value, within bytesLeft: inout Int) -> Constant? {

@@ -18,9 +18,24 @@ extension Program {
             return !form.onlyDefines && (reaches || (hasReachingFunction && usesGlobals))
         }
     }
+
+    /// The globals that it does anything with but to call them: functions among them may get into messages.
+    package var passedGlobalNames: Set<String> {
+        var names: Set<String> = []
+        for form in self.forms { form.addPassedGlobals(to: &names) }
+        return names
+    }
 }
 
 extension Expression {
+    fileprivate func addPassedGlobals(to names: inout Set<String>) {
+        if case .global(let name) = self.kind { names.insert(name) }
+        guard case .call(let function, let arguments) = self.kind, case .global = function.kind else {
+            return self.forEachChild { $0.addPassedGlobals(to: &names) }
+        }
+        for argument in arguments { argument.addPassedGlobals(to: &names) }
+    }
+
     /// The one that it calls or names.
     fileprivate var builtin: Builtin? {
         switch self.kind {

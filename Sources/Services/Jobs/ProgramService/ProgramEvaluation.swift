@@ -24,7 +24,13 @@ struct ProgramEvaluation: ~Copyable {
     private var knownInvariantCount = 0
 
     /// Globals that their functions use, and that weren't defined when they began.
-    private var lackedGlobals: [String] = []
+    private var lackedGlobals: Set<String> = []
+
+    /// Others that weren't defined then, and that they need if they turn out to be functions.
+    private var passedGlobals: Set<String> = []
+
+    /// Whether one of those has been defined since.
+    private var hasNewGlobals = false
 
     /// Whether the program itself says when jobs are submitted.
     private let submitsJobs: Bool
@@ -60,6 +66,7 @@ struct ProgramEvaluation: ~Copyable {
                 guard !isPlanning || isDefinition else { continue }
                 if !isPlanning, self.needActors[place] { try self.startActors(before: range) }
                 try self.evaluate(function, isShown: self.context.options.showsValues && !isDefinition)
+                if case .define(let name, _) = self.program.forms[place].kind { self.noteDefinition(of: name) }
                 if !isPlanning { try self.answerEvents() }
             case .job(let form, let options, let range):
                 do throws(ProgramProblem) {
@@ -88,23 +95,35 @@ struct ProgramEvaluation: ~Copyable {
         }
     }
 
+    private mutating func noteDefinition(of name: String) {
+        let isFunction = self.passedGlobals.contains(name) && self.machine.global(name)?.isFunction == true
+        if isFunction || self.lackedGlobals.contains(name) { self.hasNewGlobals = true }
+    }
+
     /// Has the actors run that the program has defined: by now their functions are defined as well.
     private mutating func startActors(before range: SourceRange) throws(ProgramProblem) {
         let defined = self.machine.host.definedActors
         let invariants = self.context.isSimulated ? self.machine.host.definedInvariants : []
         let hasMore =
             defined.count > self.knownActorCount || invariants.count > self.knownInvariantCount
-            || self.lackedGlobals.contains { self.machine.global($0) != nil }
+            || self.hasNewGlobals
         guard hasMore else { return }
         (self.knownActorCount, self.knownInvariantCount) = (defined.count, invariants.count)
         do {
-            var definitions = [self.machine.namedFunctions(of: self.program, before: range)]
+            let functions = self.machine.namedFunctions(of: self.program, before: range)
+            var definitions = [functions.definition]
             for actor in defined {
                 definitions.append(
                     try self.machine.actorDefinition(held: actor.options, name: actor.name, at: actor.range)
                 )
             }
-            self.lackedGlobals = Set(definitions.flatMap(\.globalNames)).filter { self.machine.global($0) == nil }
+            self.lackedGlobals = functions.lacked.union(definitions.flatMap(\.globalNames)).filter {
+                self.machine.global($0) == nil
+            }
+            self.passedGlobals = self.program.passedGlobalNames.filter {
+                self.machine.global($0) == nil && functions.definition.values[$0] == nil
+            }
+            self.hasNewGlobals = false
             var conditions: [ActorInvariant] = []
             for invariant in invariants {
                 conditions.append(

@@ -28,7 +28,7 @@ extension Machine where Host: ~Copyable {
     func resolved(_ function: Value) throws(Code) -> Value {
         if let found = self.function(calledLike: function) { return found }
         let advice =
-            "define it in this version of the program, before actors begin, and let it use at most "
+            "define it in this version of the program, and let it use at most "
             + "\(MachineLimits.namedFunctionBytes >> 10) KiB of globals, and no job or connector"
         throw .invalidArgument(
             operation: "call",

@@ -11,6 +11,9 @@ package struct MachineLimits: Hashable, Sendable {
     /// For tests: garbage is collected wherever it may be, and what was left behind is overwritten.
     package var isStressed = false
 
+    /// Of the globals that actors get only because a message might name a function that uses them.
+    static let namedFunctionBytes = 256 << 10
+
     package init(steps: Int = 100_000_000, memoryBytes: Int = 256 << 20, callDepth: Int = 10_000) {
         self.steps = steps
         self.memoryBytes = memoryBytes

@@ -105,12 +105,23 @@ struct ActorPublication {
 
     /// For a program that isn't a job: submits one that only keeps the actors running, unless one runs the same text.
     ///
+    /// `replaces`: Whether one that runs is ended, whatever its text.
+    ///
     /// - Returns: The job, as people name it.
-    func submit(_ program: ActorProgram, to access: any ClusterAccess, in context: ProgramContext) throws -> String {
+    func submit(
+        _ program: ActorProgram,
+        to access: any ClusterAccess,
+        replaces: Bool,
+        in context: ProgramContext
+    ) throws -> String {
         let before = try self.running(access)
-        if let before, before.includes(program), !context.options.replacesActors { return JobName.text(of: before.job) }
+        if let before, !replaces, before.includes(program) || program.includes(before) {
+            // The job goes on with more of its text, and keeps what actors have in memory.
+            try self.publish(program, for: ClusterActors(job: before.job, epoch: 0, endsWhenIdle: false) { _ in true })
+            return JobName.text(of: before.job)
+        }
         var submission = JobSubmission(SubmittedJob(actors: program), context.source, context.options)
-        submission.replacesRunning = context.options.replacesActors || before.map { program.includes($0) } == true
+        submission.replacesRunning = replaces
         let id = try self.calls.asking { () throws(ClusterError) in try access.submit(submission, isStream: false) }
         let pause = Wakeup()
         while true {

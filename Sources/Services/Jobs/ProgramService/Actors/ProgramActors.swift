@@ -23,6 +23,9 @@ final class ProgramActors: Sendable {
         var system: ActorSystem?
         var types: [ActorType] = []
 
+        /// The job that it has found or submitted for them.
+        var job: String?
+
         /// Whether they end with this run.
         var isHosting = false
     }
@@ -98,7 +101,11 @@ final class ProgramActors: Sendable {
             self.running.withLock { $0.isHosting = !program.outlines.isEmpty }
             context.observer.actorsRun(program.outlines.map(\.name))
         } else if let access = context.membership.access, !program.outlines.isEmpty {
-            let job = try publication.submit(program, to: access, in: context)
+            let before = self.running.withLock { $0.job }
+            let replaces = context.options.replacesActors && before == nil
+            let job = try publication.submit(program, to: access, replaces: replaces, in: context)
+            self.running.withLock { $0.job = job }
+            guard job != before else { return }
             context.observer.log(.info, "\(job) runs the actors of \(self.program), until it is cancelled")
         }
     }
