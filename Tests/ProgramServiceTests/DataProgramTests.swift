@@ -93,6 +93,26 @@ import Testing
         #expect(lines == ["1", "gone"])
     }
 
+    @Test(arguments: [
+        "(update! config :a (lambda (n) (and n (inc n))))", "(cas! config :a 1 2)",
+        "(distributed-transaction (lambda () (put! config :a 1 :ttl 200) (update! config :a inc)))",
+    ])
+    func `an entry that is changed in place keeps its time, and one that is put anew doesn't`(change: String) throws {
+        let lines = try self.run(
+            Self.map + """
+                (for (key [:b :a]) (put! config key 1 :ttl 200))
+                (put! config :b 3)
+                \(change)
+                (put! config :later 1 :ttl 200)
+                (define (wait) (when (contains? config :later) (wait)))
+                (wait)
+                (println (get config :a) (get config :b))
+                """
+        )
+
+        #expect(lines == ["nil 3"])
+    }
+
     @Test func `whoever reads the log finds text keys as they are written`() throws {
         let log = try LocalDataLog()
         defer { log.close() }

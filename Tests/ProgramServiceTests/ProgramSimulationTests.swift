@@ -8,9 +8,12 @@ import Testing
 /// Programs with actors on simulated hosts.
 @Suite struct ProgramSimulationTests {
     private static func search(_ text: String, runs: UInt64 = 100) throws -> ProgramSimulation.Finding? {
+        try self.simulation(text).search(0..<runs).finding
+    }
+
+    private static func simulation(_ text: String) throws -> ProgramSimulation {
         let program = try #require(Frontend.check(SourceFile(name: "shop.fl", text: text)).program)
-        let simulation = ProgramSimulation(program, connectors: ConnectorCatalog.standard, options: RunOptions())
-        return try simulation.search(0..<runs).finding
+        return ProgramSimulation(program, connectors: ConnectorCatalog.standard, options: RunOptions())
     }
 
     private static let office = """
@@ -57,6 +60,57 @@ import Testing
         #expect(finding?.failure == .broken(invariant: "not-oversold", reason: nil))
         #expect(finding?.story.contains { $0.text == "guest \"Ada\" gets the answer to (left) from office: 1" } == true)
         #expect(finding?.story.last?.details == ["state: 0 → -1"])
+    }
+
+    @Test(arguments: [("(put! m :n (inc (get m :n 0)))", true), ("(update! m :n (lambda (n) (inc (or n 0))))", false)])
+    func `others act between two calls on exact data of a clause, and not inside of one`(
+        form: String,
+        isRace: Bool
+    ) throws {
+        let finding = try Self.search(
+            """
+            (define m (distributed-map "m"))
+            (define-distributed-actor adder (receive ((add reply-to) \(form) (! reply-to nil))))
+            (for-each await (map (lambda (_) (? (spawn-actor adder) add)) (range 2)))
+            (when (< (get m :n) 2) (throw "an update was lost"))
+            """
+        )
+
+        #expect((finding != nil) == isRace)
+        #expect((finding?.story ?? []).count { $0.details.contains { $0.hasSuffix(": nothing") } } == (isRace ? 2 : 0))
+    }
+
+    @Test(arguments: [true, false])
+    func `a lost node takes what actors have in memory, and whoever waits for them hears of it`(isDurable: Bool) throws
+    {
+        let simulation = try Self.simulation(
+            """
+            (define-distributed-actor counter :placement 'singleton :durable \(isDurable) :state 0
+              (receive ((next reply-to) (become (inc state)) (! reply-to state))))
+            (define (ask) (try (await (? (actor counter) next)) (catch _ (ask))))
+            (let ((a (ask)) (b (ask))) (when (= a b) (throw "a number came twice")))
+            """
+        )
+
+        let finding = try simulation.search(0..<200, losesMemory: true).finding
+
+        #expect(try simulation.search(0..<200).finding == nil)
+        #expect((finding == nil) == isDurable)
+        #expect(isDurable || finding?.story.contains { $0.text.hasPrefix("the node is lost") } == true)
+        #expect(finding?.failure != .stuck)
+    }
+
+    @Test(arguments: [true, false])
+    func `messages that fail are counted, though no invariant breaks`(isDurable: Bool) throws {
+        let search = try Self.simulation(
+            """
+            (define-distributed-actor a :placement 'singleton :durable \(isDurable) (receive ((go) (throw "no"))))
+            (! (actor a) go)
+            """
+        ).search(0..<5)
+
+        #expect(search.finding == nil && search.refusalCount == search.runCount)
+        #expect(search.refusal == "a didn't take go: uncaught throw: no")
     }
 
     @Test func `actors that aren't durable wait, write and set timers under every schedule`() throws {
