@@ -62,26 +62,31 @@ struct ActorSurvey: Sendable {
         return document.text
     }
 
-    /// The types whose actors aren't durable, by program: the log has nothing else of those.
-    static func transientTypes(in store: DataStore) -> [String: [String]] {
-        var transient: [String: [String]] = [:]
+    /// The types that programs define, by program.
+    private static func outlines(in store: DataStore) -> [String: [ActorOutline]] {
+        var outlines: [String: [ActorOutline]] = [:]
         for key in store.keys(in: ActorProgram.space, prefix: []) {
-            let outlines = store[key].flatMap { try? ActorProgram($0.value) }?.outlines ?? []
-            let names = outlines.filter { !$0.isDurable }.map(\.name)
-            if !names.isEmpty { transient[String(decoding: key.key, as: UTF8.self)] = names }
+            let found = store[key].flatMap { try? ActorProgram($0.value) }?.outlines ?? []
+            if !found.isEmpty { outlines[String(decoding: key.key, as: UTF8.self)] = found }
         }
-        return transient
+        return outlines
     }
 
-    /// The programs that have actors; if there are several, those that have some of a type.
+    /// Whether some actors aren't durable: the log has nothing else of those.
+    static func hasTransients(in store: DataStore) -> Bool {
+        !self.outlines(in: store).values.joined().allSatisfy(\.isDurable)
+    }
+
+    /// The programs that have actors; if there are several, those that define a type or have actors of it.
     static func programs(with type: String?, in store: DataStore) -> [String] {
-        let transient = self.transientTypes(in: store)
-        let all = Set(store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) } + transient.keys).sorted()
+        let outlines = self.outlines(in: store)
+        let all = Set(store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) } + outlines.keys).sorted()
         guard all.count > 1, let type else { return all }
         let own = all.filter { program in
             guard let prefix = ActorAddress(program: program, type: type).dataKey?.key else { return false }
             let space = ActorAddress.space(of: program)
-            return transient[program]?.contains(type) == true || !store.keys(in: space, prefix: Array(prefix)).isEmpty
+            return outlines[program]?.contains { $0.name == type } == true
+                || !store.keys(in: space, prefix: Array(prefix)).isEmpty
                 || store.queueSizes(in: space).contains { $0.queue.key.starts(with: prefix) }
         }
         return own.isEmpty ? all : own

@@ -53,7 +53,7 @@ struct DataAccess: Sendable {
     /// What the nodes that answer know of actors that aren't durable.
     func survey(_ question: TransientSurvey.Question) async -> TransientSurvey {
         // A node that stands still would hold up who looks at durable actors.
-        if let store = await self.known, ActorSurvey.transientTypes(in: store).isEmpty { return TransientSurvey() }
+        if let store = await self.known, !ActorSurvey.hasTransients(in: store) { return TransientSurvey() }
         let result = await withCheckedContinuation { continuation in
             self.log.askNodes(question.encoded) { continuation.resume(returning: $0) }
         }
