@@ -2,6 +2,7 @@ import ClusterCore
 import ClusterMessages
 import CoreTypes
 import Credentials
+import Environment
 import Glibc
 import GossipCore
 import NIOCore
@@ -40,6 +41,9 @@ extension ClusterNode {
         if isBulk { self.bulkLinks[node] = link } else { self.links[node] = link }
         var message = Weir_Cluster_ClusterMessage()
         message.payload = payload
+        if case .gossip = payload {
+            message.timestamp = UInt64(clamping: self.configuration.clock.millisecondsSince1970)
+        }
         if link.send(message, now: self.now) { self.connect(link) }
     }
 
@@ -154,9 +158,11 @@ extension ClusterNode {
             guard let host = self.host(ofGroup: encoded.group) else { return }
             self.perform(host.step(.received(message)), of: host)
         case .gossip(let encoded):
+            let timestamp = message.timestamp
             guard let message = GossipMessage(encoded, from: sender) else {
                 throw .unexpected("node \(sender) sent gossip that can't be read")
             }
+            self.clocks.note(timestamp, of: sender, at: self.configuration.clock.millisecondsSince1970)
             self.perform(self.gossip.step(.received(message)))
         case .call(let call): self.take(call, from: sender)
         case .answer(let answer): self.take(answer, from: sender)
@@ -169,6 +175,15 @@ extension ClusterNode {
         case .workerOrder, .workerNews:
             if let payload = message.payload { self.takeMessageOfJobs(payload, from: sender) }
         case .hello, nil: break
+        }
+    }
+
+    func compareClocks() {
+        for (node, lead) in self.clocks.tick(now: self.now) {
+            self.log(
+                "warning: the clock of node \(node) is \(Quantity.duration(.milliseconds(abs(lead)))) \(lead > 0 ? "ahead of" : "behind") this node's: "
+                    + "(now) and the times in logs differ by that, timers and leases don't; set the one that is wrong"
+            )
         }
     }
 

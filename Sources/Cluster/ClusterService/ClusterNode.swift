@@ -82,6 +82,7 @@ package actor ClusterNode {
     var changeWaiters: [ChangeWaiter] = []
     var isFlushScheduled = false
     var questions: QuestionTable
+    var clocks = ClockComparison()
 
     private(set) var ticker: Ticker?
     private var tickCount = 0
@@ -252,6 +253,7 @@ package actor ClusterNode {
         self.tickCount += 1
         for host in self.sortedHosts { self.perform(host.tick(now: now), of: host) }
         self.noteSilence()
+        self.compareClocks()
         for service in self.services.values { service.ticked(self) }
         if self.tickCount % Self.ticksPerGossip == 0 { self.perform(self.gossip.step(.tick(now: now))) }
         if self.tickCount % Self.ticksPerLook == 0 { self.lookAtViews() }
