@@ -70,6 +70,7 @@ package struct ControlClient: Sendable {
 
     /// Nodes that couldn't be reached from this process: they are asked last.
     private static let unreachable = Mutex<Set<NodeAddress>>([])
+    private static let lastAnswering = Mutex<NodeAddress?>(nil)
 
     /// Takes what comes of a body, on an event loop.
     package typealias Receiver = @Sendable ([UInt8]) -> Void
@@ -134,6 +135,12 @@ package struct ControlClient: Sendable {
                 var request = Request(method, path, body, headers, receiver)
                 // A process that is stopped still takes connections.
                 request.checksLife = receiver == nil && (clients.count > 1 || self.isImpatient)
+                // What isn't sent again goes only to a node that has shown that it lives.
+                if clients.count > 1, method != .get || receiver != nil,
+                    Self.lastAnswering.withLock({ $0 }) != client.server
+                {
+                    _ = try client.sendOnce(.lifeSign, connectSeconds, connectSeconds: connectSeconds)
+                }
                 var answer = try client.sendOnce(request, seconds, connectSeconds: connectSeconds)
                 // A node that has no copy of the data names one that has.
                 if answer.status == 307, let other = answer.otherNode {
@@ -141,8 +148,10 @@ package struct ControlClient: Sendable {
                     answer = try other.sendOnce(request, seconds, connectSeconds: connectSeconds)
                 }
                 Self.unreachable.withLock { _ = $0.remove(client.server) }
+                Self.lastAnswering.withLock { $0 = client.server }
                 return answer
             } catch {
+                Self.lastAnswering.withLock { $0 = nil }
                 Self.unreachable.withLock { _ = $0.insert(client.server) }
                 // What was sent may have been done.
                 guard case .unreachable(let reason) = error else { throw .unknownOutcome }
@@ -167,6 +176,8 @@ package struct ControlClient: Sendable {
         let headers: [(name: String, value: String)]
         let receiver: Receiver?
         var checksLife = false
+
+        static var lifeSign: Request { Request(.get, "/healthz", [], [], nil) }
 
         init(
             _ method: Method,
@@ -245,13 +256,12 @@ extension ControlClient {
             hasCome.store(true, ordering: .releasing)
             news.signal()
         }
-        let question = Request(.get, "/healthz", [], [], nil)
         // The request's own time limit ends this.
         while true {
             news.wait(milliseconds: Self.doubtMilliseconds)
             if hasCome.load(ordering: .acquiring) { return }
             let isAlive =
-                (try? self.sendOnce(question, Self.connectSeconds, connectSeconds: Self.connectSeconds)) != nil
+                (try? self.sendOnce(.lifeSign, Self.connectSeconds, connectSeconds: Self.connectSeconds)) != nil
             guard isAlive || hasCome.load(ordering: .acquiring) else {
                 throw ChannelError.connectTimeout(.seconds(Self.connectSeconds))
             }
