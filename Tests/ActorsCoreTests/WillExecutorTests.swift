@@ -37,6 +37,15 @@ import Testing
         #expect(transactions.count == (row.isDue ? 1 : 0))
     }
 
+    @Test func `a will is due whose actor has ended while its node was out of touch`() throws {
+        var executor = WillExecutor(program: "shop.fl", life: 7)
+        executor.use(Self.homes(of: 2, up: [1, 2]))
+
+        executor.execute(try #require(Will.key(of: Self.question, in: "shop.fl")))
+
+        #expect(executor.look(at: try Self.makeStore(), now: 0).count == 1)
+    }
+
     @Test func `a will is due whose own turn is in doubt, and counts once`() throws {
         var store = try Self.makeStore()
         var executor = WillExecutor(program: "shop.fl", life: 7)

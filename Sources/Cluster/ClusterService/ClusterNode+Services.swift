@@ -45,7 +45,8 @@ extension ClusterNode {
             state: host.machine,
             itself: self.id,
             isLeader: host.isLeader,
-            voters: present
+            voters: present,
+            life: nodes[self.id.node].flatMap { $0.status == .up ? $0.since.rawValue : nil }
         )
     }
 

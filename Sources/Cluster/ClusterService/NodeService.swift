@@ -56,6 +56,9 @@ package struct GroupView: Sendable {
 
     /// The nodes that have a vote in the group and are up.
     package let voters: [ReplicaID]
+
+    /// Another one whenever the cluster has taken this node for down; nil while it does.
+    package let life: UInt64?
 }
 
 /// A node that belongs to the cluster.

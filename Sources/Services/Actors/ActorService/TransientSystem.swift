@@ -258,6 +258,9 @@ package final class TransientSystem: Sendable {
                 }
             }
             self.log.commit([request])
+        case .dueWill(let key):
+            self.board.state.withLock { $0.wills.execute(key) }
+            self.board.timer.signal()
         case .lane, .node, .write, .answer: break
         }
     }
@@ -273,7 +276,7 @@ package final class TransientSystem: Sendable {
         case .answer(let question, let answer):
             if state.answers.add(answer, to: question) { return true }
             self.writer.add(question.operations(giving: answer, in: self.program))
-        case .line, .span, .commit: break
+        case .line, .span, .commit, .dueWill: break
         }
         return false
     }

@@ -61,7 +61,7 @@ extension SimulatedActors {
         guard let lost = self.transients else { return }
         self.transients = lost.makeSuccessor()
         var details: [String] = []
-        for transaction in Will.executions(of: self.program, in: self.log.store, isGone: { _ in true }) {
+        for transaction in Will.executions(of: self.program, in: self.log.store, isDue: { _, _ in true }) {
             details += self.commit(transaction, of: "a lost node").details
         }
         self.story?.add("the node is lost that has the actors which aren't durable", details)
@@ -140,7 +140,7 @@ extension SimulatedActors {
         case .line(let line):
             if self.transients?.actors.refusalCount != 0 { self.noteRefusal(among: [line]) }
             return self.story == nil ? [] : [ActorStory.text(of: line)]
-        case .lane, .node, .span: return []
+        case .lane, .node, .span, .dueWill: return []
         }
     }
 

@@ -11,6 +11,9 @@ package struct DataPlaces: Hashable, Sendable {
     /// What programs call each of them: its number, its address, its labels.
     package let names: [String: ReplicaID]
 
+    /// Another one whenever the others have given this process up, and told everybody that it was lost; nil until it is back.
+    package var life: UInt64? = 0
+
     package init(itself: ReplicaID, all: [ReplicaID], names: [String: ReplicaID] = [:]) {
         self.itself = itself
         self.all = all

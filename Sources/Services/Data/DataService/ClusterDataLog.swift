@@ -222,7 +222,8 @@ package final class ClusterDataLog: DataLog, NodeService {
     private func show(_ group: GroupView, to followers: [any DataFollower]) {
         guard let store = group.state as? DataStore else { return }
         let (isCutOff, names) = self.state.withLock { ($0.isCutOff, $0.names) }
-        let places = DataPlaces(itself: group.itself, all: isCutOff ? [] : group.voters, names: names)
+        var places = DataPlaces(itself: group.itself, all: isCutOff ? [] : group.voters, names: names)
+        places.life = group.life
         for follower in followers { follower.changed(store, places) }
     }
 

@@ -95,6 +95,10 @@ extension TransientActors {
 
     private mutating func letGo(_ actor: TransientID) {
         let resident = self.residents[actor]
+        if let resident, self.lane.homes.node(of: actor, self.types) == nil {
+            self.effects += resident.watchers.compactMap { self.willKey(of: $0) }.map { .dueWill($0) }
+            resident.watchers.removeAll { $0.will != nil }
+        }
         var isJudged = false
         if case .judged? = resident?.hold { isJudged = true }
         guard let state = self.lane.state(of: actor), self.lane.homes.node(of: actor, self.types) != nil,

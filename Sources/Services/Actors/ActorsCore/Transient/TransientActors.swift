@@ -34,6 +34,9 @@ package struct TransientActors: ~Copyable {
         /// The same at once, for an actor that waits for ``Input/committed(ticket:_:reason:)``.
         case commit(ticket: Int64, DataTransaction)
         case answer(ActorQuestion, ActorAnswer)
+
+        /// The row of a will whose actor has ended out of touch: others may have executed it meanwhile.
+        case dueWill(DataKey)
         case line(ActorStep.Line)
         case span(TracedStep, milliseconds: Int64)
     }

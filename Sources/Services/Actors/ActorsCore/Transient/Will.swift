@@ -53,17 +53,17 @@ package struct Will: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Carries out some of those whose makers are gone, each once however many nodes try.
+    /// Carries out some of those that are due, mostly as their makers are gone, each once however many nodes try.
     package static func executions(
         of program: String,
         in store: DataStore,
-        isGone: (Maker) -> Bool
+        isDue: (DataKey, Maker) -> Bool
     ) -> [DataTransaction] {
         let space = self.space(of: program)
         guard store.bytes[space] != nil else { return [] }
         var transactions: [DataTransaction] = []
         for key in store.keys(in: space, prefix: []) where transactions.count < self.executedLimit {
-            guard let row = store[key], let will = Will(row.value), isGone(will.maker) else { continue }
+            guard let row = store[key], let will = Will(row.value), isDue(key, will.maker) else { continue }
             var transaction = DataTransaction(
                 reads: [DataTransaction.Read(key, version: row.version)],
                 operations: [.remove(key)]

@@ -10,6 +10,9 @@ package struct WillExecutor: Sendable {
 
     /// Own turns of which nobody knows whether they took their letters, which no actor got.
     private var doubts: [UInt64] = []
+
+    /// Rows of own wills whose actors are gone: no more than those had watchers.
+    private var due: Set<DataKey> = []
     private var looksLeft = 0
 
     /// When it looks next; nil where nothing has happened for a while.
@@ -39,18 +42,24 @@ package struct WillExecutor: Sendable {
         (self.looksLeft, self.nextLook) = (Self.lookCount, .min)
     }
 
+    package mutating func execute(_ will: DataKey) {
+        self.due.insert(will)
+        (self.looksLeft, self.nextLook) = (Self.lookCount, .min)
+    }
+
     /// - Returns: What is to be committed; nothing where it isn't time to look.
     package mutating func look(at store: DataStore, now: Int64) -> [DataTransaction] {
         guard let time = self.nextLook, time <= now, let homes = self.homes else { return [] }
         let (up, doubts) = (homes.nodes?.up ?? [homes.itself], Set(self.doubts))
-        let transactions = Will.executions(of: self.program, in: store) { maker in
+        let transactions = Will.executions(of: self.program, in: store) { [due] key, maker in
+            guard !due.contains(key) else { return true }
             guard maker.node != homes.itself else { return maker.life != self.life || doubts.contains(maker.turn) }
             // A node that has lost touch doesn't know who is up.
             return !up.isEmpty && !up.contains(maker.node)
         }
         self.looksLeft = transactions.isEmpty ? self.looksLeft - 1 : Self.lookCount
         self.nextLook = self.looksLeft > 0 ? now + Self.lookMilliseconds : nil
-        if self.looksLeft == 0 { self.doubts = [] }
+        if self.looksLeft == 0 { (self.doubts, self.due) = ([], []) }
         return transactions
     }
 }

@@ -25,12 +25,16 @@ final class ActorHosts: DataFollower, DataNeighbour {
         /// Jobs that haven't ended.
         var jobs: Set<UInt64> = []
 
-        /// When this node first had a share of the work.
+        /// That of ``DataPlaces``, and when this node first had a share of the work in it.
+        var life: UInt64?
         var arrival: Duration?
     }
 
     private struct Host {
         let job: UInt64
+
+        /// What actors have in memory ends with it: their watchers have heard so, and others have begun in their place.
+        let life: UInt64?
 
         /// Of the row that it runs.
         let version: UInt64
@@ -100,6 +104,8 @@ final class ActorHosts: DataFollower, DataNeighbour {
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
         let hasNews = self.state.withLock { state in
+            let isAnotherLife = exchange(&state.life, with: places.life) != places.life
+            if isAnotherLife { state.arrival = nil }
             if state.arrival == nil, places.all.contains(places.itself) { state.arrival = self.clock.now }
             let changes = state.seen.flatMap { store.changes.after($0) }
             state.seen = store.changes.newest
@@ -111,18 +117,23 @@ final class ActorHosts: DataFollower, DataNeighbour {
                 keys = store.keys(in: ActorProgram.space, prefix: [])
             }
             for key in keys { state.programs[String(decoding: key.key, as: UTF8.self)] = store[key] }
-            return changes == nil || !keys.isEmpty
+            return changes == nil || !keys.isEmpty || isAnotherLife
         }
         guard hasNews else { return }
         // Before their systems see the same change.
         let versions = self.state.withLock { $0.programs.mapValues(\.version) }
-        for (name, host) in self.hosts.withLock({ $0 }) { host.system?.expect(version: versions[name] ?? 0) }
+        for (name, host) in self.hosts.withLock({ $0 }) {
+            host.system?.expect(version: host.life == places.life ? versions[name] ?? 0 : .max)
+        }
         self.thread.post { [weak self] in self?.look() }
     }
 
     func received(_ message: [UInt8], from node: UInt32) {
         guard let (program, typeCount, frame) = ActorFrame.read(message) else { return }
-        self.hosts.withLock { $0[program]?.system }?.transients?.receive(frame, typeCount: typeCount, from: node)
+        guard let host = self.hosts.withLock({ $0[program] }), host.life == self.state.withLock({ $0.life }) else {
+            return
+        }
+        host.system?.transients?.receive(frame, typeCount: typeCount, from: node)
     }
 
     func asked(_ question: [UInt8], answer: @escaping @Sendable ([UInt8]) -> Void) {
@@ -150,21 +161,20 @@ final class ActorHosts: DataFollower, DataNeighbour {
 
     /// Begins and ends what is to run here.
     private func look() {
-        let wanted = self.state.withLock { state in
-            state.programs.compactMapValues { row in
-                (try? ActorProgram(row.value)).flatMap { program in
-                    state.jobs.contains(program.job) ? (version: row.version, program: program) : nil
-                }
+        let (life, programs, jobs) = self.state.withLock { ($0.life, $0.programs, $0.jobs) }
+        let wanted = programs.compactMapValues { row in
+            (try? ActorProgram(row.value)).flatMap { program in
+                life != nil && jobs.contains(program.job) ? (version: row.version, program: program) : nil
             }
         }
         var hosts = self.hosts.withLock { $0 }
-        for (name, host) in hosts where wanted[name]?.program.job != host.job {
+        for (name, host) in hosts where wanted[name]?.program.job != host.job || host.life != life {
             host.system?.close()
             hosts[name] = nil
         }
         for (name, (version, program)) in wanted where hosts[name]?.version != version {
             let system = self.run(program, version, called: name, after: hosts[name]?.system)
-            hosts[name] = Host(job: program.job, version: version, system: system)
+            hosts[name] = Host(job: program.job, life: life, version: version, system: system)
         }
         self.hosts.withLock { [hosts] in $0 = hosts }
     }
