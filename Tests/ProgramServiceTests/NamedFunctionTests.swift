@@ -37,7 +37,7 @@ import Testing
                 (define add-five (make-adder 5))
                 (! (actor caller) (use add-five))
                 (println (ask '(run [1 2])))
-                (define power 2)
+                (define power (inc 1))
                 (define (square x) (pow x power))
                 (println (await (? (actor caller) (use-later square))))
                 (! (actor caller) (use square))
@@ -58,7 +58,10 @@ import Testing
         let caller = Self.caller(isDurable: true)
 
         _ = try self.run(caller + "(define (price x) x) (! (actor caller) (use price))", options: options)
-        let changed = try self.run(caller + "(define (price x) (* 2 x)) (println (ask '(run [3])))", options: options)
+        let changed = try self.run(
+            caller + "(println (ask '(run [3]))) (define times 2) (define (price x) (* times x))",
+            options: options
+        )
         let removed = try self.run(caller + "(println (reason (lambda () (ask '(run [3])))))", options: options)
 
         #expect(changed == ["[6]"])
@@ -68,7 +71,7 @@ import Testing
     @Test(arguments: [
         ("(! (actor caller) (use (make-adder 1)))", "holds a function without a name"),
         ("(! {:actor \"caller\" :program \"other.fl\"} (use inc))", "which other.fl doesn't have"),
-        ("(await (? (actor caller) (apply-to heavy 1)))", "at most 256 KiB of globals"),
+        ("(await (? (actor caller) (apply-to heavy 1)))", "at most 256 KiB"),
         ("(put! (distributed-map \"m\") 1 (first [reason]))", "a value that can be stored"),
     ])
     func `a function that can't travel says why, and others go on`(form: String, reason: String) throws {

@@ -6,7 +6,7 @@ extension Machine where Host: ~Copyable {
     /// Those, with the globals that they use; a function is left out that uses one which is too large, or can't travel.
     ///
     /// - Parameters:
-    ///   - program: Has the functions whose `define` is still to be evaluated.
+    ///   - program: Has the functions and constants whose `define` is still to be evaluated.
     ///   - range: The next form: it tells how far the program has come.
     /// - Returns: One more of what ``CompiledActors`` are made of, and the globals that aren't defined yet and that those
     ///   functions use which the program passes around.
@@ -14,19 +14,16 @@ extension Machine where Host: ~Copyable {
         of program: Program,
         before range: SourceRange
     ) -> (definition: ActorDefinition, lacked: Set<String>) {
-        var written: [String: Lambda] = [:]
-        for form in program.forms {
-            if case .define(let name, let value) = form.kind, case .lambda(let lambda) = value.kind {
-                written[name] = lambda
-            }
+        let written = program.literalGlobals
+        var waiting = self.program.globalNames.filter {
+            self.global($0)?.isFunction ?? (written[$0]?.closures.isEmpty == false)
         }
-        var waiting = self.program.globalNames.filter { self.global($0)?.isFunction ?? (written[$0] != nil) }
         var (values, users) = ([String: Constant](), [String: [String]]())
         var (seen, refused) = (Set(waiting), [String]())
         var bytesLeft = MachineLimits.namedFunctionBytes
         while let name = waiting.popLast() {
-            let unevaluated = written[name].map { Constant.function(Closure(lambda: $0, captured: [], globals: [:])) }
-            guard let constant = self.global(name).map({ self.constant($0, within: &bytesLeft) }) ?? unevaluated else {
+            guard let constant = self.global(name).map({ self.constant($0, within: &bytesLeft) }) ?? written[name]
+            else {
                 refused.append(name)
                 continue
             }
@@ -63,6 +60,21 @@ extension Machine where Host: ~Copyable {
         // Code costs nothing: nodes have the text.
         if !value.isFunction || value.count > 0 { bytesLeft = left }
         return constant
+    }
+}
+
+extension Program {
+    /// The globals whose values its text says.
+    fileprivate var literalGlobals: [String: Constant] {
+        var values: [String: Constant] = [:]
+        for form in self.forms {
+            guard case .define(let name, let value) = form.kind else { continue }
+            if case .lambda(let lambda) = value.kind {
+                values[name] = .function(Closure(lambda: lambda, captured: [], globals: [:]))
+            }
+            if case .constant(let constant) = value.kind { values[name] = constant }
+        }
+        return values
     }
 }
 
