@@ -195,4 +195,12 @@ private let y = 1
         #expect(steps.map(\.transaction) == [6, 7])
         #expect(try TransactionHistory(long).terms == ["anti-dependency cycle (G2)"])
     }
+
+    @Test func `write skew is told with both transactions, also where nobody reads what they appended`() throws {
+        let history = try TransactionHistory([
+            .done(0, 2, .read([], key: 0), .append(1, key: 1)), .done(1, 3, .read([], key: 1), .append(1, key: 0)),
+        ])
+
+        #expect(history.terms == ["anti-dependency cycle (G2)"])
+    }
 }

@@ -8,7 +8,8 @@ struct TransactionViews {
 
     /// What the transaction knows about a key.
     private struct View {
-        var transaction = Int32(-1)
+        /// The call of ``follow(_:_:_:)`` that it is of: a transaction may be followed twice.
+        var pass = 0
         /// The length that it read last; -1: it hasn't read the list.
         var count = Int32(-1)
         /// Its own appends since then.
@@ -21,6 +22,7 @@ struct TransactionViews {
     }
 
     private var views: [View]
+    private var pass = 0
 
     /// What the followed transaction read of each key, without its own appends.
     private(set) var findings: [Finding] = []
@@ -40,24 +42,25 @@ struct TransactionViews {
         self.findings.removeAll(keepingCapacity: true)
         self.unread.removeAll(keepingCapacity: true)
         self.inconsistentKey = nil
+        self.pass += 1
         for index in history.operations(of: number) {
             switch history.operations[index] {
             case .append(let value, let key) where !order.isBroken[Int(key)]:
-                self.append(value, to: Int(key), place: order.places[index], number)
+                self.append(value, to: Int(key), place: order.places[index])
             case .read(let count, let key) where count >= 0 && !order.isBroken[Int(key)]:
-                self.read(count, of: Int(key), number)
+                self.read(count, of: Int(key))
             case .append, .read: break
             }
         }
     }
 
-    private func view(_ key: Int, _ number: Int) -> View {
+    private func view(_ key: Int) -> View {
         let view = self.views[key]
-        return view.transaction == Int32(number) ? view : View(transaction: Int32(number))
+        return view.pass == self.pass ? view : View(pass: self.pass)
     }
 
-    private mutating func append(_ value: Int64, to key: Int, place: Int32, _ number: Int) {
-        var view = self.view(key, number)
+    private mutating func append(_ value: Int64, to key: Int, place: Int32) {
+        var view = self.view(key)
         if place < 0 {
             if !view.hasAppended || view.lastPlace >= 0 { self.unread.append(ListValue(value, key: key)) }
             view.isRun = false
@@ -71,8 +74,8 @@ struct TransactionViews {
         self.views[key] = view
     }
 
-    private mutating func read(_ count: Int32, of key: Int, _ number: Int) {
-        var view = self.view(key, number)
+    private mutating func read(_ count: Int32, of key: Int) {
+        var view = self.view(key)
         let found = count - view.appendCount
         if view.appendCount > 0, !view.isRun || view.lastPlace + 1 != count { self.inconsistentKey = key }
         if view.count < 0 {
