@@ -271,7 +271,7 @@ import Testing
         let world = ActorWorld()
         try world.run(text)
         let definition = try #require(world.definitions.first)
-        let program = try #require(Frontend.check(SourceFile(name: "test.fl", text: text), runsActors: true).program)
+        let program = try #require(Frontend.check(SourceFile(name: "test.fl", text: text)).program)
         let values = OptionValues(LambdaIndex(program))
 
         let decoded = try values.decode(values.encode(definition.values))

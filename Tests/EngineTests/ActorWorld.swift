@@ -34,7 +34,7 @@ final class ActorWorld {
     @discardableResult
     func run(_ text: String) throws -> String {
         let source = SourceFile(name: "test.fl", text: text)
-        let checked = Frontend.check(source, runsActors: true)
+        let checked = Frontend.check(source)
         guard let program = checked.program else {
             throw Refusal(reason: DiagnosticRenderer(source: source).text(checked.diagnostics))
         }

@@ -11,9 +11,6 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
     /// One frame or several behind each other.
     case lz4
 
-    /// How many bytes of a resource ``init(sniffing:)`` wants to see.
-    package static let sniffLength = 10
-
     /// Recognises a format by the first bytes of a resource.
     ///
     /// - Returns: Nil where the bytes are of none of them, or fewer than the format's signature.

@@ -1,11 +1,13 @@
 internal import CKernels
 
+@testable import Engine
+
 /// Walks over the lines of a block: 64 bytes are compared at a time.
 ///
 /// A line ends at a newline or with the block; a carriage return before the newline isn't part of it. Behind a last
 /// newline there is no further line.
 @safe
-package struct LineReader {
+struct LineReader {
     private let block: Bytes
     /// Where the next line starts.
     private var start = 0
@@ -13,14 +15,14 @@ package struct LineReader {
     private var window = 0
     private var newlines: UInt64 = 0
 
-    package init(_ block: Bytes) {
+    init(_ block: Bytes) {
         self.block = block
         self.newlines = Self.newlines(in: block, at: 0)
     }
 
     /// Offset and length of the next line, which may be empty.
     @inline(__always)
-    package mutating func next() -> (start: Int, count: Int)? {
+    mutating func next() -> (start: Int, count: Int)? {
         while self.newlines == 0 {
             self.window &+= 64
             guard self.window < self.block.count else { return self.last() }

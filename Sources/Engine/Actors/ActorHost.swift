@@ -79,11 +79,14 @@ struct ActorHost: ~Copyable, MachineHost {
         case .actorAddress:
             let address = try unsafe ActorAddress(arguments, in: self.itself.program, self.actors.types, at: range)
             return try self.value(of: address, at: range, in: &arena)
-        case .get, .contains, .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .enqueue, .dequeue, .finishItem:
-            return try self.performOnData(builtin, unsafe Array(arguments), at: range, in: &arena)
         case .now: return Value(self.moment.millisecondsSince1970)
-        case .uuid: return try self.text(self.makeIdentifier(), at: range, in: &arena)
-        case .param: return try unsafe self.parameter(arguments, at: range, in: &arena)
+        case .uuid: return try arena.text(self.makeIdentifier(), at: range)
+        case .param:
+            let (name, fallback) = unsafe (arguments[0], arguments.count == 2 ? arguments[1] : nil)
+            let parameters = self.actors.parameters
+            return try HostFunctions.parameter(name, default: fallback, among: parameters, at: range, in: &arena)
+        case _ where builtin.isStoreOperation:
+            return try self.performOnData(builtin, unsafe Array(arguments), at: range, in: &arena)
         default: return try unsafe self.act(builtin, arguments, at: range, in: &arena)
         }
     }
@@ -92,7 +95,7 @@ struct ActorHost: ~Copyable, MachineHost {
 
     private func key(at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
         guard let key = self.itself.key else { return .nil }
-        guard let value = try? ValueCodec.decode(key, in: &arena) else { throw self.memoryLimit(arena, at: range) }
+        guard let value = try? ValueCodec.decode(key, in: &arena) else { throw arena.limitError(at: range) }
         return value
     }
 
@@ -101,7 +104,7 @@ struct ActorHost: ~Copyable, MachineHost {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        guard let value = address.value(in: &arena) else { throw self.memoryLimit(arena, at: range) }
+        guard let value = address.value(in: &arena) else { throw arena.limitError(at: range) }
         return value
     }
 
@@ -116,42 +119,8 @@ struct ActorHost: ~Copyable, MachineHost {
             )
         }
         guard let state = try stateOf(address) else { return .nil }
-        guard let value = try? ValueCodec.decode(state, in: &arena) else { throw self.memoryLimit(arena, at: range) }
+        guard let value = try? ValueCodec.decode(state, in: &arena) else { throw arena.limitError(at: range) }
         return value
-    }
-
-    private func text(
-        _ text: String,
-        at range: SourceRange,
-        in arena: inout Arena
-    ) throws(EvaluationError) -> Value {
-        guard let value = arena.makeText(.string, utf8: text) else { throw self.memoryLimit(arena, at: range) }
-        return value
-    }
-
-    private func memoryLimit(_ arena: borrowing Arena, at range: SourceRange) -> EvaluationError {
-        EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
-    }
-
-    private func parameter(
-        _ arguments: UnsafeBufferPointer<Value>,
-        at range: SourceRange,
-        in arena: inout Arena
-    ) throws(EvaluationError) -> Value {
-        let name = unsafe arguments[0]
-        guard name.isText else {
-            let code = EvaluationError.Code.typeMismatch(
-                operation: Builtin.param.name,
-                expected: TypeName.string,
-                found: name.typeName
-            )
-            throw EvaluationError(code, at: range)
-        }
-        if let value = self.actors.parameters[name.text.string] {
-            return try self.text(value, at: range, in: &arena)
-        }
-        if arguments.count == 2 { return unsafe arguments[1] }
-        throw EvaluationError(.unsetParameter(name: name.text.string), at: range)
     }
 
     /// In the form of RFC 9562, version 4; the same ones when the step is run again.
@@ -159,16 +128,7 @@ struct ActorHost: ~Copyable, MachineHost {
         self.identifierCount += 1
         var high = SplitMix64(seed: UInt64(truncatingIfNeeded: self.moment.seed >> 64) &+ self.identifierCount)
         var low = SplitMix64(seed: UInt64(truncatingIfNeeded: self.moment.seed) ^ self.identifierCount << 32)
-        let first = high.next() & 0xFFFF_FFFF_FFFF_0FFF | 0x4000
-        let second = low.next() & 0x3FFF_FFFF_FFFF_FFFF | 0x8000_0000_0000_0000
-        var text: [UInt8] = []
-        text.reserveCapacity(36)
-        for place in 0..<32 {
-            if place >= 8, place <= 20, place.isMultiple(of: 4) { text.append(UInt8(ascii: "-")) }
-            let digit = UInt8((place < 16 ? first : second) >> UInt64(60 - 4 * (place % 16)) & 15)
-            text.append(digit < 10 ? UInt8(ascii: "0") + digit : UInt8(ascii: "a") + digit - 10)
-        }
-        return String(decoding: text, as: UTF8.self)
+        return HostFunctions.uuid(high.next(), low.next())
     }
 
     // MARK: Effects
@@ -300,19 +260,9 @@ struct ActorHost: ~Copyable, MachineHost {
 
     private mutating func addLine(_ values: [Value], by builtin: Builtin, at range: SourceRange) throws(EvaluationError)
     {
-        var buffer = ByteBuffer()
-        var text = ValueText(byteLimit: ActorLimits.valueBytes)
-        for (index, value) in values.enumerated() {
-            if index > 0 { buffer.append(UInt8(ascii: " ")) }
-            do {
-                if value.has(.nil) { buffer.append("nil") } else { try text.append(value, to: &buffer) }
-            } catch {
-                let reason = "the value is too large"
-                throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
-            }
-        }
-        try self.count(buffer.count, builtin, at: range)
-        self.step.lines.append(ActorStep.Line(kind: builtin.lineKind, text: buffer.bytes.array))
+        let line = try HostFunctions.line(of: values, by: builtin, byteLimit: ActorLimits.valueBytes, at: range)
+        try self.count(line.count, builtin, at: range)
+        self.step.lines.append(ActorStep.Line(kind: builtin.lineKind, text: line))
     }
 }
 
@@ -330,16 +280,6 @@ extension ActorStep.Send {
 }
 
 extension Builtin {
-    /// What a step of an actor may do.
-    fileprivate var isActorEffect: Bool {
-        switch self {
-        case .become, .stopActor, .send, .sendAfter, .ask, .spawnActor, .watchActor, .distributeState, .println,
-            .logInfo, .logWarn, .logError, .alert:
-            true
-        default: false
-        }
-    }
-
     fileprivate var lineKind: ActorStep.Line.Kind {
         switch self {
         case .println: .printed

@@ -5,7 +5,7 @@ extension DataWork {
     /// Does what a builtin does to a distributed map or queue.
     ///
     /// - Parameters:
-    ///   - builtin: One that ``Builtin/isPartOfWork`` tells.
+    ///   - builtin: A builtin for which ``Builtin/isStoreOperation`` is true.
     ///   - arguments: Those of the call, the first of them the map or queue.
     ///   - reference: What that stands for.
     ///   - range: The call.
@@ -202,21 +202,6 @@ extension Value {
 }
 
 extension Builtin {
-    /// What its first argument is where it acts on exact data; nil for others.
-    package var dataForm: DataForm? {
-        switch self {
-        case .get, .contains, .keys, .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .scanMap, .watchMap: .map
-        case .enqueue, .dequeue, .leaseItem, .finishItem: .queue
-        case .withLock: .lock
-        default: nil
-        }
-    }
-
-    /// Whether a ``DataWork`` does it.
-    package var isPartOfWork: Bool {
-        self.dataForm != nil && ![.keys, .leaseItem, .withLock, .scanMap, .watchMap].contains(self)
-    }
-
     /// Its first argument is something else than it needs.
     package func mismatch(found value: Value) -> EvaluationError.Code {
         .typeMismatch(operation: self.name, expected: self.dataForm?.noun ?? "exact data", found: value.typeName)

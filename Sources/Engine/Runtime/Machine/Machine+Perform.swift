@@ -80,37 +80,24 @@ extension Machine where Host: ~Copyable {
             if let value = try self.performOnStream(builtin, arguments, streamIndex: index) { return value }
             arguments[index] = try self.materialise(arguments[index])
         }
-        switch builtin {
-        case .println, .logInfo, .logWarn, .logError, .alert, .now, .uuid, .windowStart, .windowEnd, .pane, .state,
-            .setState, .setTimer, .groupKey, .param, .lookup, .emitTo, .messageKey, .messageHeader, .messageTopic,
-            .messagePartition, .messageOffset, .sourceName, .sourceFile,
-            .submitJob, .await, .jobWaitCompletion, .jobGetResults, .jobStatus, .jobCancel, .jobID, .clusterJoin,
-            .clusterNodes,
-            .clusterSelf, .clusterLeader, .clusterNodeCount, .raftPropose, .raftRead, .writeToDisk, .readFromDisk,
-            .spawnActor, .actorAddress, .send, .ask, .sendAfter, .selfAddress,
-            .become, .stopActor, .watchActor, .discoverActors, .rebalanceActors, .migrateActorsFrom, .distributeState,
-            .stateOf,
-            .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .transaction, .enqueue, .dequeue, .leaseItem,
-            .finishItem, .withLock, .scanMap:
-            return try self.performInHost(builtin, arguments)
-        // What a distributed map holds isn't in its value.
-        case .get, .contains, .keys:
+        switch BuiltinRoute.all[Int(builtin.rawValue)] {
+        case .workspace: return try self.workspace.perform(builtin, arguments)
+        case .host: return try self.performInHost(builtin, arguments)
+        case .hostWithCallback: return try self.performInHost(builtin, try self.hold(arguments))
+        // The entries of a distributed map are not in its value.
+        case .hostForDistributedMap:
             guard arguments[0].dataForm == .map else { return try self.workspace.perform(builtin, arguments) }
             return try self.performInHost(builtin, arguments)
-        case .clusterOnNodeJoin, .clusterOnNodeLeave, .raftNode, .distributedActor, .invariant, .watchMap:
-            return try self.performInHost(builtin, try self.hold(arguments))
-        case .emit:
+        case .machine where builtin == .emit:
             do throws(EvaluationError) {
                 try self.host.emit(key: arguments[0], value: arguments[1])
             } catch {
                 throw error.code
             }
             return .nil
-        case .throwValue:
+        case .machine:
             self.thrown = arguments[0]
             throw .thrown(try self.workspace.shown(arguments[0], .throwValue).string)
-        default:
-            return try self.workspace.perform(builtin, arguments)
         }
     }
 
@@ -121,6 +108,25 @@ extension Machine where Host: ~Copyable {
             return try unsafe self.host.perform(builtin, buffer, at: range, in: &self.workspace.arena)
         } catch {
             throw error.code
+        }
+    }
+}
+
+/// Where the machine sends a call: the table of builtins, reduced to one byte per row for the inner loop.
+private enum BuiltinRoute {
+    case workspace
+    case machine
+    case host
+    case hostWithCallback
+    case hostForDistributedMap
+
+    static let all: [BuiltinRoute] = Builtin.allCases.map { builtin in
+        switch builtin.handler {
+        case .pure: .workspace
+        case .machine: .machine
+        case .mapLookup: .hostForDistributedMap
+        case .output, .environment, .operator, .jobs, .cluster, .actors, .store, .transaction:
+            builtin.effects.contains(.callback) ? .hostWithCallback : .host
         }
     }
 }

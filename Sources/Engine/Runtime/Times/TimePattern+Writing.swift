@@ -1,9 +1,6 @@
 internal import FluentSyntax
 
 extension TimePattern {
-    /// What `format-time` writes without a pattern.
-    static let standardText = "yyyy-MM-dd'T'HH:mm:ss.SSSXXX"
-
     /// Appends a time as the clock of a zone shows it, or without one that of UTC.
     ///
     /// `day` is its day, counted from 1970-01-01 on the same clock.

@@ -31,18 +31,8 @@ extension Workspace {
             try self.performEncoding(builtin, arguments[0])
         case .parseTime, .formatTime:
             try self.performTime(builtin, arguments)
-        case .map, .filter, .reduce, .fold, .flatMap, .any, .all, .forEachCall, .apply, .now, .uuid, .println,
-            .logInfo, .logWarn, .logError, .alert, .throwValue, .emit, .windowStart, .windowEnd, .pane, .state,
-            .setState, .setTimer, .groupKey, .param, .lookup, .emitTo, .messageKey, .messageHeader, .messageTopic,
-            .messagePartition, .messageOffset, .sourceName, .sourceFile,
-            .submitJob, .await, .jobWaitCompletion, .jobGetResults, .jobStatus, .jobCancel, .jobID, .clusterJoin,
-            .clusterNodes, .clusterSelf, .clusterLeader, .clusterNodeCount,
-            .clusterOnNodeJoin, .clusterOnNodeLeave, .raftNode, .raftPropose, .raftRead, .writeToDisk, .readFromDisk,
-            .distributedActor, .spawnActor, .actorAddress, .send, .ask, .sendAfter, .selfAddress,
-            .become, .stopActor, .watchActor, .discoverActors, .rebalanceActors, .migrateActorsFrom, .distributeState,
-            .invariant, .stateOf,
-            .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .transaction, .enqueue, .dequeue, .leaseItem,
-            .finishItem, .withLock, .scanMap, .watchMap:
+        // The compiler expands builtins that call functions, and the machine routes those with effects.
+        default:
             preconditionFailure("\(builtin.name) isn't performed here")
         }
     }

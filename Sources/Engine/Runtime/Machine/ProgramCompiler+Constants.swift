@@ -129,9 +129,6 @@ extension ProgramCompiler {
         try self.compilePending()
     }
 
-    /// Whether names are in slots: at the top level of a program.
-    func hasSlots(_ scope: Int) -> Bool { self.scopes[scope].constants == nil }
-
     mutating func slot(of name: String) -> Int {
         if let known = self.globalSlots[name] { return known }
         let slot = self.globalSlots.count

@@ -32,7 +32,6 @@ package struct ProgramCompiler {
     var constantIndexes: [Constant: Int] = [:]
     /// The function that a constant closure calls.
     var constantFunctions: [Int: Int] = [:]
-    var regexIndexes: [String: Int] = [:]
     var globalSlots: [String: Int] = [:]
     /// What `define` calls the lambda at a place.
     var functionNames: [SourceRange: String] = [:]

@@ -124,7 +124,7 @@ struct TransientHost: ~Copyable, MachineHost {
         case .await: return try self.answer(to: unsafe arguments[0], at: range, in: &arena)
         case .spawnActor: try self.checkLoad(at: range)
         case .sendAfter: try self.checkTimers(at: range)
-        case .get, .contains, .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .enqueue, .dequeue, .finishItem:
+        case _ where builtin.isStoreOperation:
             return try unsafe self.performOnData(builtin, arguments, at: range, in: &arena)
         default: break
         }
