@@ -62,19 +62,7 @@ struct ProgramGeneratorTests {
     }
 
     @Test func `every builtin that needs no engine is generated`() {
-        let effects: Set<Builtin> = [
-            .now, .uuid, .println, .logInfo, .logWarn, .logError, .alert, .windowStart, .windowEnd, .pane, .state,
-            .setState, .setTimer, .groupKey, .param, .lookup, .emitTo, .messageKey, .messageHeader, .messageTopic,
-            .messagePartition, .messageOffset, .sourceName, .sourceFile,
-            .submitJob, .await, .jobWaitCompletion, .jobGetResults, .jobStatus, .jobCancel, .jobID, .clusterJoin,
-            .clusterNodes, .clusterSelf, .clusterLeader, .clusterNodeCount,
-            .clusterOnNodeJoin, .clusterOnNodeLeave, .raftNode, .raftPropose, .raftRead, .writeToDisk, .readFromDisk,
-            .distributedActor, .spawnActor, .actorAddress, .send, .ask, .sendAfter, .selfAddress,
-            .become, .stopActor, .watchActor, .discoverActors, .rebalanceActors, .migrateActorsFrom, .distributeState,
-            .invariant, .stateOf,
-            .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .transaction, .enqueue, .dequeue, .leaseItem,
-            .finishItem, .withLock, .scanMap, .watchMap,
-        ]
+        let effects = Builtin.allCases.filter { $0.hasEffects && $0 != .emit }
         var seen: Set<Builtin> = []
         for seed in 0..<Self.programCount {
             for form in Reader.read(ProgramGenerator.program(seed: seed).source).forms {

@@ -9,7 +9,7 @@ import Testing
     @Test func `the specification's actors check without a word`() throws {
         let source = try Fixtures.read("spec-01.fl")
 
-        let checked = Frontend.check(source, runsActors: true)
+        let checked = Frontend.check(source)
 
         #expect(checked.diagnostics == [], "\(DiagnosticRenderer(source: source).text(checked.diagnostics))")
         #expect(checked.program != nil)
@@ -111,7 +111,7 @@ import Testing
         ),
     ])
     func `a slip comes with what was probably meant`(text: String, help: String) {
-        let checked = Frontend.check(.make(Self.counter + text), runsActors: true)
+        let checked = Frontend.check(.make(Self.counter + text))
 
         #expect(checked.diagnostics.map(\.help) == [help])
     }
@@ -127,7 +127,7 @@ import Testing
     func `a message is data, and everything else is evaluated`(text: String, shape: String) throws {
         let source = "(lambda (a) a \(text)) " + Self.counter
 
-        let program = try #require(Frontend.check(.make(source), runsActors: true).program)
+        let program = try #require(Frontend.check(.make(source)).program)
 
         #expect(program.forms.first?.shape == "(fn [a#0] (do a#0 \(shape)))")
     }
@@ -139,15 +139,9 @@ import Testing
     ])
     func `programs without actors may use their names`(text: String) {
         #expect(Self.codes(text) == [])
-        #expect(Frontend.check(.make(text), runsActors: false).diagnostics == [])
-    }
-
-    @Test(arguments: ["(stop)", "(println (self))", "(receive 1)", "(send-after 1 2 3)", "(actor x y)"])
-    func `where actors aren't run, their forms are refused by name`(text: String) {
-        #expect(Frontend.check(.make(text), runsActors: false).diagnostics.map(\.code) == ["not-available"])
     }
 
     private static func codes(_ text: String) -> [String] {
-        Frontend.check(.make(text), runsActors: true).diagnostics.map(\.code)
+        Frontend.check(.make(text)).diagnostics.map(\.code)
     }
 }

@@ -1,5 +1,6 @@
 import FluentSyntax
 import Testing
+import WireFormat
 
 @testable import JobPlan
 

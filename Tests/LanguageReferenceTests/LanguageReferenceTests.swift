@@ -1,6 +1,6 @@
 import ConnectorCatalog
 import FluentSyntax
-import ProgramService
+import ProgramRuntime
 import ReferenceInterpreter
 import Testing
 
@@ -24,7 +24,7 @@ struct LanguageReferenceTests {
     @Test func `the checker accepts every block`() {
         let connectors = ConnectorCheck(ConnectorCatalog.standard.declarations)
         for block in self.document.blocks("fluent") + self.document.blocks("fluent-job") {
-            let checked = Frontend.check(block.source, connectors: connectors, runsActors: true)
+            let checked = Frontend.check(block.source, connectors: connectors)
 
             let errors = checked.diagnostics.filter { $0.severity == .error }
             #expect(errors.map(\.message) == [], "in the block at \(block.place)")

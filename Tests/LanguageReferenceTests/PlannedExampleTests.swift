@@ -1,8 +1,8 @@
 import ConnectorKit
 import FluentSyntax
-import JobPlan
 import JobExecution
-import ProgramService
+import JobPlan
+import ProgramRuntime
 import Testing
 
 /// The jobs of `docs/jobs`, planned: that they check is seen elsewhere.
@@ -36,7 +36,7 @@ struct PlannedExampleTests {
     }
 
     private static func plans(of block: ReferenceDocument.Block) throws -> [ProgramPlan] {
-        let program = try #require(Frontend.check(block.source, runsActors: true).program)
+        let program = try #require(Frontend.check(block.source).program)
         let local = LocalProgram(
             program,
             connectors: NoConnectors(),

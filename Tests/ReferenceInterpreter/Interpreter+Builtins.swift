@@ -33,17 +33,7 @@ extension Interpreter {
             try self.performAggregate(call)
         case .parseJSON, .toJSON, .parseTime, .formatTime, .hash:
             try self.performConversion(call)
-        case .now, .uuid, .println, .logInfo, .logWarn, .logError, .alert, .throwValue, .emit, .windowStart, .windowEnd,
-            .pane, .state, .setState, .setTimer, .groupKey, .lookup, .emitTo, .messageKey, .messageHeader,
-            .messageTopic, .messagePartition, .messageOffset, .sourceName, .sourceFile, .param, .submitJob, .await,
-            .jobWaitCompletion, .jobGetResults, .jobStatus, .jobCancel, .jobID, .clusterJoin, .clusterNodes,
-            .clusterSelf, .clusterLeader, .clusterNodeCount,
-            .clusterOnNodeJoin, .clusterOnNodeLeave, .raftNode, .raftPropose, .raftRead, .writeToDisk, .readFromDisk,
-            .distributedActor, .spawnActor, .actorAddress, .send, .ask, .sendAfter, .selfAddress,
-            .become, .stopActor, .watchActor, .discoverActors, .rebalanceActors, .migrateActorsFrom, .distributeState,
-            .invariant, .stateOf,
-            .putEntry, .removeEntry, .exchangeEntry, .updateEntry, .transaction, .enqueue, .dequeue, .leaseItem,
-            .finishItem, .withLock, .scanMap, .watchMap:
+        default:
             try self.performEffect(call)
         }
     }

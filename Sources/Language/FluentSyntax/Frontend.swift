@@ -16,24 +16,9 @@ package enum Frontend {
         patternProblem: ((String) -> String?)? = nil,
         connectors: (any ConnectorChecking)? = nil
     ) -> CheckedProgram {
-        self.check(source, patternProblem: patternProblem, connectors: connectors, runsActors: ActorForms.areRun)
-    }
-
-    /// The same for a build that runs actors, or doesn't.
-    package static func check(
-        _ source: SourceFile,
-        patternProblem: ((String) -> String?)? = nil,
-        connectors: (any ConnectorChecking)? = nil,
-        runsActors: Bool
-    ) -> CheckedProgram {
         let read = Reader.read(source)
         guard read.isBalanced else { return CheckedProgram(program: nil, diagnostics: read.diagnostics) }
-        var lowering = Lowering(
-            source: source,
-            forms: read.forms,
-            patternProblem: patternProblem,
-            runsActors: runsActors
-        )
+        var lowering = Lowering(source: source, forms: read.forms, patternProblem: patternProblem)
         lowering.addedConnectors = connectors?.names ?? []
         let forms = lowering.lowerProgram(read.forms)
         if let connectors { lowering.checkConnectorCalls(connectors) }

@@ -46,15 +46,3 @@ extension JobForm.Kind {
         }
     }
 }
-
-extension SpecialForm {
-    /// The kind of job that it defines.
-    var jobKind: JobForm.Kind? {
-        switch self {
-        case .mapReduce: .mapReduce
-        case .streamingJob: .streamingJob
-        case .streamProcessor: .streamProcessor
-        default: nil
-        }
-    }
-}

@@ -75,30 +75,11 @@ struct ActorTable {
 
 /// The forms of actors.
 package enum ActorForms {
-    /// Whether this build runs actors: where it doesn't, `define-distributed-actor` and what belongs to it is refused.
-    package static let areRun = true
-
     /// The clause of `define-distributed-actor` that takes messages.
     static let receive = "receive"
 
     /// The clause of `define-supervisor` that says what comes of a failure.
     package static let onFailure = "on-failure"
-
-    /// Whether a name means something only where actors are run.
-    static func contains(_ name: String) -> Bool {
-        name == self.receive || Builtin(name: name)?.isOfActors == true
-    }
-}
-
-extension Builtin {
-    var isOfActors: Bool {
-        switch self {
-        case .distributedActor, .spawnActor, .actorAddress, .send, .ask, .sendAfter, .selfAddress, .become, .stopActor,
-            .watchActor, .discoverActors, .rebalanceActors, .migrateActorsFrom, .distributeState, .invariant, .stateOf:
-            true
-        default: false
-        }
-    }
 }
 
 extension ProcessorParts {

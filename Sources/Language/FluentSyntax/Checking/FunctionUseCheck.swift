@@ -21,17 +21,7 @@ struct FunctionUseCheck {
     private let source: SourceFile
     private var uses: [Use] = []
     private var emissions: [Site] = []
-    private var windowReads: [Site] = []
-    private var stateUses: [Site] = []
-    private var stateChanges: [Site] = []
-    private var actorUses: [Site] = []
-    private var selfReads: [Site] = []
-    private var statesRead: [Site] = []
-    private var lookups: [Site] = []
-    private var messageReads: [Site] = []
-    private var fileReads: [Site] = []
-    private var sideEmissions: [Site] = []
-    private var alerts: [Site] = []
+    private var limited: [LimitedPlace: [Site]] = [:]
     private var hosts: [Site] = []
     private var emittable: EmittableValues
     private var sendable: EmittableValues
@@ -52,17 +42,7 @@ struct FunctionUseCheck {
 
     mutating func check() -> [Diagnostic] {
         self.checkEmissions()
-        self.check(self.windowReads, .window) { $0.mayHaveWindow }
-        self.check(self.stateUses, .state) { $0.mayHaveState || $0.isActor }
-        self.check(self.stateChanges, .stateChange) { $0.mayHaveState }
-        self.check(self.actorUses, .actor) { $0.mayAct }
-        self.check(self.selfReads, .actor) { $0.mayAct || $0.isActor }
-        self.check(self.statesRead, .invariant) { $0.mayReadActors }
-        self.check(self.lookups, .lookup) { $0.mayLookUp }
-        self.check(self.fileReads, .file) { $0.mayHaveRecord || $0 == .batchMap }
-        self.check(self.messageReads, .record) { $0.mayHaveRecord }
-        self.check(self.sideEmissions, .side) { $0.mayEmitAside }
-        self.check(self.alerts, .alert) { $0.mayAlert }
+        for place in LimitedPlace.allCases { self.check(self.limited[place] ?? [], place) }
         self.checkTravel()
         return self.diagnostics.sorted()
     }
@@ -177,7 +157,7 @@ struct FunctionUseCheck {
             self.isInTransaction = wasInTransaction || index == builtin.repeatedArgument
             self.visit(argument, owner)
         }
-        if builtin.handsOn { self.checkEmitted(arguments, by: builtin) }
+        if builtin.effects.contains(.serializes) { self.checkEmitted(arguments, by: builtin) }
     }
 
     private mutating func note(_ function: FunctionBinding) {
@@ -192,19 +172,12 @@ struct FunctionUseCheck {
 
     private mutating func visitLimited(_ builtin: Builtin, _ owner: CodeOwner, at range: SourceRange) {
         let site = Site(owner: owner, isInTransaction: self.isInTransaction, builtin: builtin, range: range)
-        if builtin == .emit { self.emissions.append(site) }
-        if builtin.needsWindow { self.windowReads.append(site) }
-        if builtin.readsState { self.stateUses.append(site) }
-        if builtin.changesState { self.stateChanges.append(site) }
-        if builtin.needsActor { self.actorUses.append(site) }
-        if builtin == .selfAddress { self.selfReads.append(site) }
-        if builtin == .stateOf { self.statesRead.append(site) }
-        if builtin == .lookup { self.lookups.append(site) }
-        if builtin == .sourceFile { self.fileReads.append(site) }
-        if builtin.needsMessage { self.messageReads.append(site) }
-        if builtin == .emitTo { self.sideEmissions.append(site) }
-        if builtin == .alert { self.alerts.append(site) }
-        if builtin.needsProgram { self.hosts.append(site) }
+        switch builtin.context {
+        case .anywhere: break
+        case .emitter: self.emissions.append(site)
+        case .only(let place): self.limited[place, default: []].append(site)
+        case .topLevel, .blocking, .topLevelOrActor, .transactional, .outsideJobs: self.hosts.append(site)
+        }
     }
 
     /// The functions of a `define-distributed-actor`.
@@ -308,9 +281,7 @@ struct FunctionUseCheck {
     }
 
     private mutating func checkEmitted(_ values: [Expression], by builtin: Builtin) {
-        let isForActors = [.distributedActor, .become, .send, .sendAfter, .ask, .spawnActor, .distributeState].contains(
-            builtin
-        )
+        let isForActors = builtin.handler == .actors
         for value in values {
             guard let found = (isForActors ? self.sendable : self.emittable).problem(with: value) else { continue }
             self.diagnostics.error(
@@ -323,13 +294,13 @@ struct FunctionUseCheck {
     }
 
     /// Reports calls of builtins that work in some functions of a job only.
-    private mutating func check(_ sites: [Site], _ place: LimitedPlace, isAllowed: (CodeOwner) -> Bool) {
-        for site in sites where !isAllowed(site.owner) {
+    private mutating func check(_ sites: [Site], _ place: LimitedPlace) {
+        for site in sites where !place.includes(site.owner) {
             let message = "\(site.builtin.name) works only \(place.text)"
             self.diagnostics.error(place.code, message, help: place.help, at: site.range)
         }
         let callers = self.functions(reaching: sites)
-        for use in self.uses where !isAllowed(use.owner) {
+        for use in self.uses where !place.includes(use.owner) {
             guard let site = callers[use.name] else { continue }
             self.diagnostics.error(
                 place.code,
@@ -392,11 +363,11 @@ struct FunctionUseCheck {
         self.checkHosts(others, in: "an actor", "not-in-actor", advice: \.adviceInActor) { owner, _ in
             owner == .actor || owner == .supervisor
         }
-        let lasting = others.filter { $0.builtin != .await }
+        let lasting = others.filter { $0.builtin.context != .blocking }
         self.checkHosts(lasting, in: "an actor", "not-in-actor", advice: \.adviceInActor) { owner, _ in
             owner == .transientActor
         }
-        let effects = self.hosts.filter { !$0.builtin.worksInActorState }
+        let effects = self.hosts.filter { $0.builtin.context != .outsideJobs }
         let place = "what makes the state of an actor"
         self.checkHosts(effects, in: place, "not-in-actor", advice: \.adviceInActor) { owner, _ in owner == .actorState
         }

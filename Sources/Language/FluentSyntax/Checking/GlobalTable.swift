@@ -21,10 +21,8 @@ struct GlobalTable {
     /// The second and later definitions of one name.
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
-    private let runsActors: Bool
 
-    init(_ forms: [SyntaxNode], runsActors: Bool) {
-        self.runsActors = runsActors
+    init(_ forms: [SyntaxNode]) {
         for form in forms { self.collect(form) }
     }
 
@@ -33,18 +31,9 @@ struct GlobalTable {
     private mutating func collect(_ form: SyntaxNode) {
         guard case .list(let items) = form.kind, items.count >= 2 else { return }
         guard let head = items[0].symbol else { return }
-        if SpecialForm(rawValue: head)?.jobKind != nil {
-            self.add(items[1], .job)
-        } else if head == SpecialForm.raftNode.rawValue {
-            self.add(items[1], .value)
-        } else if self.runsActors, head == SpecialForm.distributedActor.rawValue {
-            self.add(items[1], .actor)
-            self.actors.collect(items)
-        } else if self.runsActors, head == SpecialForm.supervisor.rawValue {
-            self.add(items[1], .actor)
-            self.actors.collect(supervisor: items)
-        } else if self.runsActors, head == SpecialForm.invariant.rawValue {
-            self.add(items[1], .value)
+        if let definition = DefiningForm(rawValue: head)?.definition {
+            self.add(items[1], definition.role)
+            definition.declare?(&self.actors, items)
         } else if head == SpecialForm.define.rawValue {
             self.collectDefine(items)
         } else if head.hasPrefix("define-") {

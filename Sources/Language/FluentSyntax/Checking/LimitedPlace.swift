@@ -1,15 +1,32 @@
-/// Where builtins work that don't work everywhere in a program, for messages.
-enum LimitedPlace {
+/// A kind of function to which some builtins are restricted.
+package enum LimitedPlace: CaseIterable, Sendable {
     case window
-    case record
-    case lookup
-    case file
-    case side
     case state
     case stateChange
     case actor
+    case actorIdentity
     case invariant
+    case lookup
+    case file
+    case record
+    case side
     case alert
+
+    func includes(_ owner: CodeOwner) -> Bool {
+        switch self {
+        case .window: owner.mayHaveWindow
+        case .state: owner.mayHaveState || owner.isActor
+        case .stateChange: owner.mayHaveState
+        case .actor: owner.mayAct
+        case .actorIdentity: owner.mayAct || owner.isActor
+        case .invariant: owner.mayReadActors
+        case .lookup: owner.mayLookUp
+        case .file: owner.mayHaveRecord || owner == .batchMap
+        case .record: owner.mayHaveRecord
+        case .side: owner.mayEmitAside
+        case .alert: owner.mayAlert
+        }
+    }
 
     var code: String {
         switch self {
@@ -17,7 +34,7 @@ enum LimitedPlace {
         case .record, .lookup, .file: "no-record"
         case .side: "no-side-output"
         case .state, .stateChange: "no-state"
-        case .actor: "no-actor"
+        case .actor, .actorIdentity: "no-actor"
         case .invariant: "no-invariant"
         case .alert: "no-alerts"
         }
@@ -31,7 +48,7 @@ enum LimitedPlace {
         case .file: "where a record is at hand as it was read"
         case .side: "in the :map of a streaming job"
         case .state, .stateChange: "where the records of a key are processed"
-        case .actor: "in an actor"
+        case .actor, .actorIdentity: "in an actor"
         case .invariant: "in an invariant"
         case .alert: "where a stream's windows are reduced or the records of a key are processed"
         }
@@ -46,7 +63,7 @@ enum LimitedPlace {
         case .file: "asks for the file of a record"
         case .side: "writes to a side output"
         case .state, .stateChange: "uses the state of a key"
-        case .actor: "does what only actors do"
+        case .actor, .actorIdentity: "does what only actors do"
         case .invariant: "looks into actors"
         case .alert: "alerts"
         }
@@ -64,7 +81,7 @@ enum LimitedPlace {
         case .stateChange:
             "call it in the on-event or on-timer of a process, or in a function that they call; "
                 + "in an actor write (become state) or (send-after time (self) message)"
-        case .actor: "call it in a clause of receive, or in a function that it calls"
+        case .actor, .actorIdentity: "call it in a clause of receive, or in a function that it calls"
         case .invariant: "ask the actor for it: (await (? actor (get)))"
         case .alert: "call it in the :reduce of a define-streaming-job or in a process; elsewhere emit what is found"
         }

@@ -21,13 +21,16 @@ enum SpecialForm: String, CaseIterable {
     case pipe = "|>"
     case assign = "set!"
     case quote
-    case mapReduce = "define-mapreduce"
-    case streamingJob = "define-streaming-job"
-    case streamProcessor = "define-stream-processor"
-    case raftNode = "define-raft-node"
-    case distributedActor = "define-distributed-actor"
-    case invariant = "define-invariant"
-    case supervisor = "define-supervisor"
+
+    /// Whether a name belongs to a special form or a defining form.
+    static func isForm(_ name: String) -> Bool {
+        SpecialForm(rawValue: name) != nil || DefiningForm(rawValue: name) != nil
+    }
+
+    /// The usage of the special form or defining form with this name.
+    static func usage(of name: String) -> String? {
+        SpecialForm(rawValue: name)?.usage ?? DefiningForm(rawValue: name)?.usage
+    }
 
     /// Words that only mean something inside another form, and which.
     static func form(containing word: String) -> String? {
@@ -62,15 +65,6 @@ enum SpecialForm: String, CaseIterable {
         case .pipe: "(|> value (f a) g)"
         case .assign: "(let ((name new-value)) …)"
         case .quote: "(quote form) or 'form"
-        case .mapReduce: "(define-mapreduce name :input … :output … :map … :reduce …)"
-        case .streamingJob: "(define-streaming-job name :input … :output … :window … :map … :reduce …)"
-        case .streamProcessor:
-            "(define-stream-processor name :source … :sink … (filter …)… (map …)… "
-                + "(window … (group-by … (aggregate …))))"
-        case .raftNode: "(define-raft-node name :election-timeout 150 :heartbeat-interval 50)"
-        case .distributedActor: "(define-distributed-actor name :state value (receive ((message argument…) body…)…))"
-        case .invariant: "(define-invariant name (lambda () condition))"
-        case .supervisor: "(define-supervisor name :strategy 'one-for-one (on-failure (lambda (actor error) 'restart)))"
         }
     }
 }

@@ -7,8 +7,7 @@ extension Lowering {
     ]
 
     mutating func lowerActor(_ items: [SyntaxNode], range: SourceRange) -> Expression {
-        guard self.runsActors else { return self.refuseForm(items, at: range) }
-        let form = SpecialForm.distributedActor
+        let form = DefiningForm.distributedActor
         guard items.count >= 2, items[1].keywordName == nil else {
             return self.malformed(form, "\(form.rawValue) needs a name before its options", at: items[0].range)
         }
@@ -36,7 +35,7 @@ extension Lowering {
     // MARK: Options
 
     private mutating func lowerActorOptions(_ nodes: [SyntaxNode], name: SyntaxNode) -> [MapEntry] {
-        let form = SpecialForm.distributedActor.rawValue
+        let form = DefiningForm.distributedActor.rawValue
         let written = self.optionPairs(nodes[...], of: form)
         var entries: [MapEntry] = []
         for option in written {

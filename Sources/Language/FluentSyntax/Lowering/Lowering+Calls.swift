@@ -111,12 +111,7 @@ extension Lowering {
 }
 
 extension Builtin {
-    fileprivate var takesSubmittedJob: Bool {
-        switch self {
-        case .await, .jobWaitCompletion, .jobGetResults, .jobStatus, .jobCancel, .jobID: true
-        default: false
-        }
-    }
+    fileprivate var takesSubmittedJob: Bool { self.handler == .jobs && self != .submitJob }
 
     /// With how many arguments it calls the function that is its first argument.
     var calledArgumentCount: Int? {

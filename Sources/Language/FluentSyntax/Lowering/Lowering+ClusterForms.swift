@@ -33,7 +33,7 @@ extension Lowering {
             return self.malformed(.raftNode, "define-raft-node needs a name before its options", at: items[0].range)
         }
         guard let name = self.definedName(items[1]) else { return Expression(.constant(.nil), range: range) }
-        let form = SpecialForm.raftNode.rawValue
+        let form = DefiningForm.raftNode.rawValue
         let written = self.optionPairs(items[2...], of: form)
         let options = self.lowerOptions(written, of: form, among: Builtin.raftNode.optionNames, range: range)
         let text = Expression(.constant(.string(Array(name.utf8))), range: items[1].range)
@@ -59,19 +59,5 @@ extension Lowering {
             entries.append(MapEntry(Expression(.constant(.keyword(option.name)), range: option.range), value))
         }
         return Expression(.map(entries), range: range)
-    }
-}
-
-extension Builtin {
-    /// The options that may follow its arguments; none for most.
-    var optionNames: [String] {
-        switch self {
-        case .clusterJoin: ["seeds", "gossip-port", "data-port", "host", "token", "data", "roles", "insecure"]
-        case .raftNode: ["election-timeout", "heartbeat-interval", "persist", "restore"]
-        case .raftRead: ["consistency"]
-        case .putEntry: ["ttl"]
-        case .dequeue, .leaseItem: ["wait"]
-        default: []
-        }
     }
 }

@@ -1,7 +1,6 @@
 /// `define-invariant`: what holds at all times, for simulations of a program.
 extension Lowering {
     mutating func lowerInvariant(_ items: [SyntaxNode], range: SourceRange) -> Expression {
-        guard self.runsActors else { return self.refuseForm(items, at: range) }
         guard items.count == 3 else {
             for item in items.dropFirst(2) { _ = self.lower(item) }
             return self.malformed(.invariant, "define-invariant takes a name and a function", at: items[0].range)

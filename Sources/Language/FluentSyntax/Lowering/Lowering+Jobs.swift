@@ -1,7 +1,12 @@
 extension Lowering {
     /// Lowers `(define-mapreduce name :input … …)` and its relatives.
-    mutating func lowerJob(_ form: SpecialForm, _ items: [SyntaxNode], range: SourceRange) -> Expression {
-        guard let kind = form.jobKind, items.count >= 2, items[1].keywordName == nil else {
+    mutating func lowerJob(
+        _ form: DefiningForm,
+        _ kind: JobForm.Kind,
+        _ items: [SyntaxNode],
+        range: SourceRange
+    ) -> Expression {
+        guard items.count >= 2, items[1].keywordName == nil else {
             return self.malformed(form, "\(form.rawValue) needs a name before its options", at: items[0].range)
         }
         guard let name = self.definedName(items[1]) else { return Expression(.constant(.nil), range: range) }

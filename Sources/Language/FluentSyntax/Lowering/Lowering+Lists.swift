@@ -28,11 +28,15 @@ extension Lowering {
             return isState ? self.lowerName(word, range: range) : self.lowerCall(items, range: range)
         }
         if let form = SpecialForm(rawValue: word) { return self.lowerForm(form, items, range: range, name: name) }
+        if let form = DefiningForm(rawValue: word) {
+            _ = self.refuseInnerDefinition(items)
+            return form.definition.lower(&self, items, range)
+        }
         if let global = self.globals[word] {
             guard case .unavailable = global.role else { return self.lowerCall(items, range: range) }
             return self.refuseForm(items, at: range)
         }
-        if self.isUnavailable(word) { return self.refuseForm(items, at: range) }
+        if UnavailableForm.contains(word) { return self.refuseForm(items, at: range) }
         if ConnectorName(rawValue: word) != nil { return self.lowerConnector(items, range: range) }
         if let setting = StreamSetting(rawValue: word) { return self.lowerSetting(setting, items, range: range) }
         if let form = DataForm(rawValue: word) { return self.lowerDataForm(form, items, range: range) }
@@ -87,21 +91,6 @@ extension Lowering {
         case .let: return self.lowerLet(items, range: range)
         case .letrec: return self.lowerLetrec(items, range: range)
         case .define: return self.refuseInnerDefinition(items)
-        case .mapReduce, .streamingJob, .streamProcessor:
-            _ = self.refuseInnerDefinition(items)
-            return self.lowerJob(form, items, range: range)
-        case .raftNode:
-            _ = self.refuseInnerDefinition(items)
-            return self.lowerRaftNode(items, range: range)
-        case .distributedActor:
-            if self.runsActors { _ = self.refuseInnerDefinition(items) }
-            return self.lowerActor(items, range: range)
-        case .invariant:
-            if self.runsActors { _ = self.refuseInnerDefinition(items) }
-            return self.lowerInvariant(items, range: range)
-        case .supervisor:
-            if self.runsActors { _ = self.refuseInnerDefinition(items) }
-            return self.lowerSupervisor(items, range: range)
         case .if: return self.lowerIf(items, range: range)
         case .when, .unless: return self.lowerWhen(form, items, range: range)
         case .cond: return self.lowerCond(items, range: range)

@@ -20,7 +20,7 @@ extension Lowering {
         fileprivate var clause: String { self == .match ? "(pattern result)" : "((name argument…) body…)" }
 
         fileprivate var usage: String {
-            self == .match ? SpecialForm.match.usage : SpecialForm.distributedActor.usage
+            self == .match ? SpecialForm.match.usage : DefiningForm.distributedActor.usage
         }
     }
 

@@ -54,10 +54,10 @@ extension Lowering {
                 return asks || self.globals[name] == nil ? .message(name) : .either(name)
             }
             // A function can't be sent.
-            let isFunction = self.globals[name] == nil && !self.isUnavailable(name) && Builtin(name: name) != nil
+            let isFunction = self.globals[name] == nil && !UnavailableForm.contains(name) && Builtin(name: name) != nil
             return isFunction ? .message(name) : .value
         }
-        guard let name = node.headSymbol, SpecialForm(rawValue: name) == nil || self.scope.contains(name) else {
+        guard let name = node.headSymbol, !SpecialForm.isForm(name) || self.scope.contains(name) else {
             return .value
         }
         let count = node.arguments.count
@@ -80,7 +80,7 @@ extension Lowering {
         case .job, .actor: return nil
         case nil: break
         }
-        if self.isUnavailable(name) { return true }
+        if UnavailableForm.contains(name) { return true }
         if ConnectorName(rawValue: name) != nil || StreamSetting(rawValue: name) != nil { return nil }
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature
@@ -184,7 +184,7 @@ extension Lowering {
         case .constant(.symbol(let name)), .constant(.keyword(let name)): return .message(head: name, [])
         case .guarded(let inner, let condition):
             return self.messagePattern(inner, at: range).map { .guarded($0, condition) }
-        case .message(let head, _) where SpecialForm(rawValue: head) != nil:
+        case .message(let head, _) where SpecialForm.isForm(head):
             self.diagnostics.error(
                 "reserved-name",
                 "no message can be called \(head), which is a form of the language",

@@ -12,15 +12,15 @@ extension Lowering {
             case .unavailable: return Expression(.constant(.nil), range: range)
             }
         }
-        if let form = SpecialForm(rawValue: name) {
+        if let usage = SpecialForm.usage(of: name) {
             return self.fail(
                 "not-a-value",
                 "\(name) is a form of the language, not a value",
-                help: "write \(form.usage)",
+                help: "write \(usage)",
                 at: range
             )
         }
-        if self.isUnavailable(name) { return self.refuse(name, at: range) }
+        if UnavailableForm.contains(name) { return self.refuse(name, at: range) }
         if ConnectorName(rawValue: name) != nil { return self.failUncalledConnector(name, at: range) }
         if let setting = StreamSetting(rawValue: name) {
             return self.fail(
@@ -43,11 +43,6 @@ extension Lowering {
         }
         if self.addedConnectors.contains(name) { return self.failUncalledConnector(name, at: range) }
         return self.failUnknown(name, at: range)
-    }
-
-    /// Whether a name belongs to something that this build doesn't have.
-    func isUnavailable(_ name: String) -> Bool {
-        UnavailableForm.contains(name) || !self.runsActors && ActorForms.contains(name)
     }
 
     private mutating func failUncalledConnector(_ name: String, at range: SourceRange) -> Expression {
@@ -99,6 +94,7 @@ extension Lowering {
         }
         let candidates =
             self.scope.names + self.globals.names + Builtin.names + SpecialForm.allCases.map(\.rawValue)
+            + DefiningForm.allCases.map(\.rawValue)
             + ConnectorName.allCases.map(\.rawValue) + self.addedConnectors + StreamSetting.allCases.map(\.rawValue)
             + DataForm.allCases.map(\.rawValue)
         guard let nearest = NearestName.find(name, among: candidates) else {
@@ -157,7 +153,7 @@ extension Lowering {
 
     /// Names of forms can't be bound.
     mutating func canBind(_ name: String, at range: SourceRange) -> Bool {
-        guard SpecialForm(rawValue: name) != nil || SpecialForm.form(containing: name) != nil else { return true }
+        guard SpecialForm.isForm(name) || SpecialForm.form(containing: name) != nil else { return true }
         self.diagnostics.error(
             "reserved-name",
             "\(name) is a form of the language and can't be bound",

@@ -6,8 +6,7 @@ extension Lowering {
     private static let restartsLimit: Int64 = 1_000
 
     mutating func lowerSupervisor(_ items: [SyntaxNode], range: SourceRange) -> Expression {
-        guard self.runsActors else { return self.refuseForm(items, at: range) }
-        let form = SpecialForm.supervisor
+        let form = DefiningForm.supervisor
         guard items.count >= 2, items[1].keywordName == nil else {
             return self.malformed(form, "\(form.rawValue) needs a name before its options", at: items[0].range)
         }
@@ -86,7 +85,7 @@ extension Lowering {
             return .string(Array(name.utf8))
         }
         let nearest = option.value.symbol.flatMap { NearestName.find($0, among: supervisors) }
-        let help = nearest.map { "did you mean \($0)?" } ?? "write \(SpecialForm.supervisor.usage)"
+        let help = nearest.map { "did you mean \($0)?" } ?? "write \(DefiningForm.supervisor.usage)"
         self.refuseValue(of: option, "the name of a supervisor of this program", help: help)
         return nil
     }

@@ -20,18 +20,16 @@ struct Lowering {
     var isInActor = false
     /// What `state` is in the clauses of a `receive`.
     var actorState: Variable?
-    let runsActors: Bool
     var connectorCalls = ConnectorCalls()
     /// Sources and sinks that the language itself doesn't name; a name that it has stays what it is.
     var addedConnectors: Set<String> = []
     private var depth = 0
     private let patternProblem: ((String) -> String?)?
 
-    init(source: SourceFile, forms: [SyntaxNode], patternProblem: ((String) -> String?)?, runsActors: Bool) {
+    init(source: SourceFile, forms: [SyntaxNode], patternProblem: ((String) -> String?)?) {
         self.source = source
         self.patternProblem = patternProblem
-        self.runsActors = runsActors
-        self.globals = GlobalTable(forms, runsActors: runsActors)
+        self.globals = GlobalTable(forms)
     }
 
     /// Lowers the top-level forms.
@@ -54,17 +52,9 @@ struct Lowering {
 
     private mutating func lowerTopLevel(_ form: SyntaxNode) -> Expression {
         guard case .list(let items) = form.kind, let head = items.first?.symbol else { return self.lower(form) }
-        switch SpecialForm(rawValue: head) {
-        case .define: return self.lowerDefine(items, range: form.range)
-        case .mapReduce: return self.lowerJob(.mapReduce, items, range: form.range)
-        case .streamingJob: return self.lowerJob(.streamingJob, items, range: form.range)
-        case .streamProcessor: return self.lowerJob(.streamProcessor, items, range: form.range)
-        case .raftNode: return self.lowerRaftNode(items, range: form.range)
-        case .distributedActor: return self.lowerActor(items, range: form.range)
-        case .invariant: return self.lowerInvariant(items, range: form.range)
-        case .supervisor: return self.lowerSupervisor(items, range: form.range)
-        default: return self.lower(form)
-        }
+        if SpecialForm(rawValue: head) == .define { return self.lowerDefine(items, range: form.range) }
+        guard let defining = DefiningForm(rawValue: head) else { return self.lower(form) }
+        return defining.definition.lower(&self, items, form.range)
     }
 
     /// Lowers a form; a function among them is called `name` in messages.
@@ -150,8 +140,12 @@ struct Lowering {
         self.fail("malformed-form", message, help: "write \(form.usage)", at: range)
     }
 
+    mutating func malformed(_ form: DefiningForm, _ message: String, at range: SourceRange) -> Expression {
+        self.fail("malformed-form", message, help: "write \(form.usage)", at: range)
+    }
+
     func usage(of form: String) -> String {
-        SpecialForm(rawValue: form).map { "write \($0.usage)" } ?? ""
+        SpecialForm.usage(of: form).map { "write \($0)" } ?? ""
     }
 
     /// Ends bindings, with a warning for each that nothing used.

@@ -1,5 +1,6 @@
 import CoreTypes
 import FluentSyntax
+package import WireFormat
 
 extension PlanExplanation {
     /// The same as JSON; members are only ever added.

@@ -1,5 +1,6 @@
 import CoreTypes
 import FluentSyntax
+import WireFormat
 
 extension Rewrite {
     /// What was done or not, why, and about which place.

@@ -1,5 +1,6 @@
 import CoreTypes
 package import FluentSyntax
+package import WireFormat
 
 /// A stream's plans for people and programs: no secrets, places as `line:column`.
 package struct StreamExplanation: Sendable {

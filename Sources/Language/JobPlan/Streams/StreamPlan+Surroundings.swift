@@ -37,14 +37,3 @@ extension Constant {
         return self.closures.contains { !seen.contains($0.lambda.range) && $0.uses(isMeant, seen) }
     }
 }
-
-extension Builtin {
-    fileprivate var isAboutRecord: Bool {
-        switch self {
-        case .lookup, .emitTo, .messageKey, .messageHeader, .messageTopic, .messagePartition, .messageOffset,
-            .sourceName, .sourceFile:
-            true
-        default: false
-        }
-    }
-}

@@ -12,7 +12,7 @@ extension Program {
         return self.forms.map { form in
             guard case .define(_, let value) = form.kind else { return form.builtin != .clusterJoin }
             guard value.builtin != .distributedActor, value.builtin != .invariant else { return false }
-            let reaches = value.containsAny { $0.builtin?.reachesActors == true }
+            let reaches = value.containsAny { $0.builtin?.effects.contains(.startsActors) == true }
             defer { hasReachingFunction = hasReachingFunction || reaches }
             let usesGlobals = value.containsAny { if case .global = $0.kind { true } else { false } }
             return !form.onlyDefines && (reaches || (hasReachingFunction && usesGlobals))
@@ -41,18 +41,6 @@ extension Expression {
         switch self.kind {
         case .builtin(let builtin, _), .constant(.builtin(let builtin)): builtin
         default: nil
-        }
-    }
-}
-
-extension Builtin {
-    /// Whether it names actors, or may wait for what they do.
-    fileprivate var reachesActors: Bool {
-        switch self {
-        case .spawnActor, .actorAddress, .send, .sendAfter, .ask, .discoverActors, .migrateActorsFrom, .dequeue,
-            .leaseItem:
-            true
-        default: false
         }
     }
 }

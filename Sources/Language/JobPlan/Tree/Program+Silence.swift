@@ -37,7 +37,7 @@ extension Expression {
         while let expression = pending.popLast() {
             let emits = expression.containsAny { part in
                 switch part.kind {
-                case .builtin(let builtin, _), .constant(.builtin(let builtin)): return builtin.handsOn
+                case .builtin(let builtin, _), .constant(.builtin(let builtin)): return builtin.effects.contains(.emits)
                 case .global(let name):
                     if let value = definitions[name], seen.insert(name).inserted { pending.append(value) }
                     return false
@@ -47,14 +47,5 @@ extension Expression {
             if emits { return true }
         }
         return false
-    }
-}
-
-extension Builtin {
-    fileprivate var handsOn: Bool {
-        switch self {
-        case .emit, .emitTo, .alert: true
-        default: false
-        }
     }
 }

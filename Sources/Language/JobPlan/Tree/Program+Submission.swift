@@ -18,8 +18,7 @@ extension Program {
         self.forms.contains { form in
             form.containsAny { expression in
                 switch expression.kind {
-                case .builtin(let builtin, _):
-                    [.distributedActor, .discoverActors, .send, .sendAfter, .ask].contains(builtin)
+                case .builtin(let builtin, _): builtin.effects.contains(.persists)
                 case .connector(let name, _, _): DataForm(rawValue: name) != nil
                 default: false
                 }

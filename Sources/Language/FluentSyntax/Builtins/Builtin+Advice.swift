@@ -1,0 +1,39 @@
+/// Hints for builtins that are called in a context that does not allow them.
+extension Builtin {
+    /// The hint for a call in a function of a job.
+    var adviceInJob: String {
+        if self.handler == .environment {
+            return "define its value at the top level: functions of a job may run again, and must give the same then"
+        }
+        if self.handler == .actors, self.context != .topLevel {
+            return "write to actors at the top level, with what the job has found: functions of a job may run again"
+        }
+        if self.dataForm != nil || self.handler == .transaction {
+            return "do it at the top level, with what the job has found: functions of a job may run again"
+        }
+        return self.handler == .output
+            ? "emit what is to be seen: functions of a job run in many places at once, and only its output is collected"
+            : "wait for the job at the top level and hand on its results"
+    }
+
+    /// The hint for a call in a transaction.
+    package var adviceInTransaction: String {
+        switch self {
+        case .withLock: "leave it out: a transaction counts as if nobody else did anything meanwhile"
+        case .scanMap: "do it before the transaction, and get the entries again in it: others may add some meanwhile"
+        case .leaseItem: "write (dequeue! queue): an item comes back where the transaction doesn't count"
+        default: "do it behind the transaction, with what that answers: it runs again where others were faster"
+        }
+    }
+
+    /// The hint for a call in an actor.
+    var adviceInActor: String {
+        switch self {
+        case .await:
+            "only clauses of an actor with :durable false wait; (? other (get)) here sends the answer to the clause "
+                + "((answer (get) value) …)"
+        case .withLock, .leaseItem: self.adviceInTransaction
+        default: "do it at the top level, and send the actor what comes of it"
+        }
+    }
+}

@@ -1,0 +1,53 @@
+/// The columns of a builtin's row, and the properties that follow from them.
+extension Builtin {
+    /// The names of a builtin and the number of arguments that it accepts.
+    package struct Signature: Hashable, Sendable {
+        package let name: String
+        package let minimumCount: Int
+        /// Nil if there is no maximum.
+        package let maximumCount: Int?
+        package let aliases: [String]
+    }
+
+    package var signature: Signature { Self.definitions[Int(self.rawValue)].signature }
+    package var name: String { Self.definitions[Int(self.rawValue)].signature.name }
+    package var handler: BuiltinDefinition.Handler { Self.definitions[Int(self.rawValue)].handler }
+    package var effects: BuiltinDefinition.Effects { Self.definitions[Int(self.rawValue)].effects }
+    package var context: BuiltinDefinition.Context { Self.definitions[Int(self.rawValue)].context }
+    package var journaling: BuiltinDefinition.Journaling { Self.definitions[Int(self.rawValue)].journaling }
+    var optionNames: [String] { Self.definitions[Int(self.rawValue)].optionNames }
+
+    /// The form of a call, for error messages: `(split text separator)`.
+    package var usage: String {
+        let arguments = Self.definitions[Int(self.rawValue)].argumentNames
+        return arguments.isEmpty ? "(\(self.name))" : "(\(self.name) \(arguments))"
+    }
+
+    package var hasEffects: Bool { !self.effects.isEmpty }
+
+    /// The form of the first argument if the builtin acts on the transactional store.
+    package var dataForm: DataForm? {
+        if case .store(let form) = self.handler { return form }
+        return self.handler == .mapLookup ? .map : nil
+    }
+
+    /// Whether it reads or changes single entries of the store, which an actor or a transaction can do atomically.
+    package var isStoreOperation: Bool {
+        self.handler == .mapLookup ? self != .keys : self.dataForm != nil && self.context == .transactional
+    }
+
+    /// Whether it adds an effect to the step of an actor, which is applied when the step commits.
+    package var isActorEffect: Bool {
+        self.handler == .output
+            || self.handler == .actors && (self.context == .topLevelOrActor || self.context == .only(.actor))
+    }
+
+    /// Whether it depends on the record that a stream is processing.
+    package var isAboutRecord: Bool {
+        [.only(.lookup), .only(.side), .only(.record), .only(.file)].contains(self.context)
+    }
+
+    var worksInActors: Bool { ![.topLevel, .blocking].contains(self.context) }
+
+    package var isRefusedInTransactions: Bool { [.topLevel, .blocking, .topLevelOrActor].contains(self.context) }
+}

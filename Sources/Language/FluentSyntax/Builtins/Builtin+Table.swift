@@ -1,0 +1,306 @@
+extension Builtin {
+    private typealias Row = BuiltinDefinition
+
+    /// The definition of each builtin, indexed by its raw value.
+    static let definitions: [BuiltinDefinition] = Self.allCases.map(\.row)
+
+    /// The columns are names, argument count, argument names, handler, effects, context and journaling.
+    ///
+    /// The switch has no `default` and a row has no default values, so an incomplete definition does not compile.
+    private var row: Row {
+        switch self {
+        // Pure functions
+        case .add: .pure("+", 0..., "number…")
+        case .subtract: .pure("-", 1..., "number number…")
+        case .multiply: .pure("*", 0..., "number…")
+        case .divide: .pure("/", 1..., "number number…")
+        case .quotient: .pure("quot", 2...2, "integer integer")
+        case .remainder: .pure("rem", 2...2, "integer integer")
+        case .modulo: .pure("mod", 2...2, "integer integer")
+        case .increment: .pure("inc", 1...2, "number [amount]")
+        case .decrement: .pure("dec", 1...2, "number [amount]")
+        case .absolute: .pure("abs", 1...1, "number")
+        case .floor: .pure("floor", 1...1, "number")
+        case .ceiling: .pure("ceil", 1...1, "number")
+        case .round: .pure("round", 1...1, "number")
+        case .squareRoot: .pure("sqrt", 1...1, "number")
+        case .power: .pure("pow", 2...2, "number exponent")
+        case .equal: .pure("=", 1..., "value value…")
+        case .notEqual: .pure("not= !=", 2...2, "value value")
+        case .less: .pure("<", 1..., "value value…")
+        case .lessOrEqual: .pure("<=", 1..., "value value…")
+        case .greater: .pure(">", 1..., "value value…")
+        case .greaterOrEqual: .pure(">=", 1..., "value value…")
+        case .not: .pure("not", 1...1, "value")
+        case .isNil: .pure("nil?", 1...1, "value")
+        case .isEmpty: .pure("empty?", 1...1, "list")
+        case .isString: .pure("string?", 1...1, "value")
+        case .isNumber: .pure("number?", 1...1, "value")
+        case .isInteger: .pure("integer?", 1...1, "value")
+        case .isFloat: .pure("float?", 1...1, "value")
+        case .isBoolean: .pure("boolean?", 1...1, "value")
+        case .isList: .pure("list?", 1...1, "value")
+        case .isMap: .pure("map?", 1...1, "value")
+        case .isSet: .pure("set?", 1...1, "value")
+        case .isKeyword: .pure("keyword?", 1...1, "value")
+        case .isSymbol: .pure("symbol?", 1...1, "value")
+        case .isFunction: .pure("function?", 1...1, "value")
+        case .str: .pure("str", 0..., "value…")
+        case .split: .pure("split string-split", 2...2, "text separator")
+        case .join: .pure("join string-join", 1...2, "[separator] list")
+        case .trim: .pure("trim string-trim", 1...1, "text")
+        case .lower: .pure("lower string-downcase string-lower lower-case", 1...1, "text")
+        case .upper: .pure("upper string-upcase string-upper upper-case", 1...1, "text")
+        case .replace: .pure("replace string-replace", 3...3, "text pattern replacement")
+        case .startsWith: .pure("starts-with? string-starts-with? string-starts-with", 2...2, "text part")
+        case .endsWith: .pure("ends-with? string-ends-with? string-ends-with", 2...2, "text part")
+        case .substring: .pure("substring string-substring", 2...3, "text start [end]")
+        case .reMatch: .pure("re-match", 2...2, "pattern text")
+        case .reFindAll: .pure("re-find-all", 2...2, "pattern text")
+        case .format: .pure("format", 1..., "template value…")
+        case .parseInt: .pure("parse-int string->number", 1...2, "text [default]")
+        case .parseFloat: .pure("parse-float", 1...2, "text [default]")
+        case .keyword: .pure("keyword", 1...1, "name")
+        case .symbol: .pure("symbol", 1...1, "name")
+        case .name: .pure("name", 1...1, "name")
+        case .getIn: .pure("get-in", 2...3, "map keys [default]")
+        case .assoc: .pure("assoc map-set", 3..., "map key value…")
+        case .dissoc: .pure("dissoc map-remove", 2..., "map key…")
+        case .update: .pure("update", 3..., "map key function argument…")
+        case .vals: .pure("vals map-values", 1...1, "map")
+        case .merge: .pure("merge map-merge", 0..., "map…")
+        case .set: .pure("set", 0...1, "[list]")
+        case .conj: .pure("conj", 2..., "collection value…")
+        case .list: .pure("list", 0..., "value…")
+        case .count: .pure("count length list-length string-length map-size", 1...1, "list")
+        case .first: .pure("first car", 1...1, "list")
+        case .rest: .pure("rest cdr", 1...1, "list")
+        case .last: .pure("last", 1...1, "list")
+        case .nth: .pure("nth list-ref", 2...3, "list index [default]")
+        case .take: .pure("take", 2...2, "count list")
+        case .drop: .pure("drop", 2...2, "count list")
+        case .concat: .pure("concat list-append", 0..., "list…")
+        case .append: .pure("append", 2..., "list value…")
+        case .cons: .pure("cons", 2...2, "value list")
+        case .reverse: .pure("reverse", 1...1, "list")
+        case .sort: .pure("sort", 1...1, "list")
+        case .sortBy: .pure("sort-by", 2...2, "function list")
+        case .distinct: .pure("distinct", 1...1, "list")
+        case .range: .pure("range", 1...3, "[start] end [step]")
+        case .map: .pure("map", 2...2, "function list")
+        case .filter: .pure("filter", 2...2, "function list")
+        case .reduce: .pure("reduce", 2...3, "function [initial] list")
+        case .fold: .pure("fold", 3...3, "function initial list")
+        case .flatMap: .pure("flat-map", 2...2, "function list")
+        case .groupBy: .pure("group-by", 2...2, "function list")
+        case .zip: .pure("zip", 2...2, "list list")
+        case .any: .pure("any?", 2...2, "function list")
+        case .all: .pure("all?", 2...2, "function list")
+        case .forEachCall: .pure("for-each", 2...2, "function list")
+        case .apply: .pure("apply", 2...2, "function arguments")
+        case .sum: .pure("sum", 1...1, "values")
+        case .min: .pure("min", 1..., "values…")
+        case .max: .pure("max", 1..., "values…")
+        case .mean: .pure("mean", 1...1, "values")
+        case .countDistinct: .pure("count-distinct", 1...1, "values")
+        case .quantile: .pure("quantile", 2...2, "fraction values")
+        case .median: .pure("median", 1...1, "values")
+        case .parseJSON: .pure("parse-json", 1...1, "text")
+        case .toJSON: .pure("to-json", 1...1, "value")
+        case .parseTime: .pure("parse-time", 1...3, "text [pattern] [zone]")
+        case .formatTime: .pure("format-time", 1...3, "time [pattern] [zone]")
+        case .hash: .pure("hash", 1...1, "value")
+        case .unicodeNormalize: .pure("unicode-normalize", 1...2, "text [form]")
+        case .isPermanentFailure: .pure("permanent-failure?", 1...1, "error")
+
+        // Control
+        case .throwValue: Row("throw", 1...1, "value", .machine, [], .anywhere, .never)
+        case .emit: Row("emit", 2...2, "key value", .machine, [.emits, .serializes], .emitter, .never)
+
+        // Lookups that also accept a distributed map
+        case .contains:
+            Row(
+                "contains? string-contains? string-contains",
+                2...2,
+                "collection value",
+                .mapLookup,
+                [],
+                .anywhere,
+                .host
+            )
+        case .get: Row("get map-get", 2...3, "map key [default]", .mapLookup, [], .anywhere, .host)
+        case .keys: Row("keys map-keys", 1...1, "map", .mapLookup, [], .anywhere, .host)
+
+        // Output
+        case .println: Row("println", 0..., "value…", .output, .writes, .topLevelOrActor, .never)
+        case .logInfo: Row("log-info", 1...2, "message [details]", .output, .writes, .topLevelOrActor, .never)
+        case .logWarn: Row("log-warn", 1...2, "message [details]", .output, .writes, .topLevelOrActor, .never)
+        case .logError: Row("log-error", 1...2, "message [details]", .output, .writes, .topLevelOrActor, .never)
+        case .alert: Row("alert", 1..., "message value…", .output, .emits, .only(.alert), .never)
+
+        // Clock, identifiers and parameters
+        case .now: Row("now", 0...0, "", .environment, [.reads, .plannable], .outsideJobs, .host)
+        case .uuid: Row("uuid", 0...0, "", .environment, [.reads, .plannable], .outsideJobs, .host)
+        case .param: Row("param", 1...2, "name [default]", .environment, [.reads, .plannable], .anywhere, .never)
+
+        // Records, windows and keyed state
+        case .windowStart: Row("window-start", 0...0, "", .operator, .reads, .only(.window), .never)
+        case .windowEnd: Row("window-end", 0...0, "", .operator, .reads, .only(.window), .never)
+        case .pane: Row("pane", 0...0, "", .operator, .reads, .only(.window), .never)
+        case .state: Row("state", 0...0, "", .operator, .reads, .only(.state), .never)
+        case .setState: Row("set-state", 1...1, "value", .operator, .writes, .only(.stateChange), .never)
+        case .setTimer: Row("set-timer", 1...1, "time", .operator, .writes, .only(.stateChange), .never)
+        case .groupKey: Row("key", 0...0, "", .operator, .reads, .only(.state), .never)
+        case .lookup: Row("lookup", 2...3, "table key [default]", .operator, .reads, .only(.lookup), .never)
+        case .emitTo: Row("emit-to", 2...2, "name record", .operator, [.emits, .serializes], .only(.side), .never)
+        case .messageKey: Row("message-key", 0...0, "", .operator, .reads, .only(.record), .never)
+        case .messageHeader: Row("message-header", 1...1, "name", .operator, .reads, .only(.record), .never)
+        case .messageTopic: Row("message-topic", 0...0, "", .operator, .reads, .only(.record), .never)
+        case .messagePartition: Row("message-partition", 0...0, "", .operator, .reads, .only(.record), .never)
+        case .messageOffset: Row("message-offset", 0...0, "", .operator, .reads, .only(.record), .never)
+        case .sourceName: Row("source-name", 0...0, "", .operator, .reads, .only(.record), .never)
+        case .sourceFile: Row("source-file", 0...0, "", .operator, .reads, .only(.file), .never)
+
+        // Jobs
+        case .submitJob: Row("submit-job", 1...1, "definition", .jobs, [.writes, .external], .topLevel, .never)
+        case .await: Row("await", 1...1, "value", .jobs, .reads, .blocking, .handler)
+        case .jobWaitCompletion: Row("job:wait-completion", 1...1, "job", .jobs, .reads, .topLevel, .never)
+        case .jobGetResults: Row("job:get-results", 1...1, "job", .jobs, .reads, .topLevel, .never)
+        case .jobStatus: Row("job:status", 1...1, "job", .jobs, .reads, .topLevel, .never)
+        case .jobCancel: Row("job:cancel", 1...1, "job", .jobs, .writes, .topLevel, .never)
+        case .jobID: Row("job:id", 1...1, "job", .jobs, .reads, .topLevel, .never)
+
+        // Cluster and Raft key-value groups
+        case .clusterJoin:
+            Row("cluster:join", 1...2, "name [options]", .cluster, [.writes, .external], .topLevel, .never)
+                .accepting(options: ["seeds", "gossip-port", "data-port", "host", "token", "data", "roles", "insecure"])
+        case .clusterNodes: Row("cluster:nodes", 0...0, "", .cluster, .reads, .topLevel, .host)
+        case .clusterSelf: Row("cluster:self", 0...0, "", .cluster, .reads, .topLevel, .host)
+        case .clusterLeader: Row("cluster:leader", 0...0, "", .cluster, .reads, .topLevel, .host)
+        case .clusterNodeCount: Row("cluster:node-count", 0...0, "", .cluster, .reads, .topLevel, .host)
+        case .clusterOnNodeJoin:
+            Row("cluster:on-node-join", 1...1, "function", .cluster, [.writes, .callback], .topLevel, .never)
+        case .clusterOnNodeLeave:
+            Row("cluster:on-node-leave", 1...1, "function", .cluster, [.writes, .callback], .topLevel, .never)
+        case .raftNode:
+            Row(
+                "raft:node",
+                1...2,
+                "name [options]",
+                .cluster,
+                [.writes, .callback, .external, .plannable],
+                .topLevel,
+                .never
+            )
+            .accepting(options: ["election-timeout", "heartbeat-interval", "persist", "restore"])
+        case .raftPropose: Row("raft:propose", 2...2, "node change", .cluster, [.writes, .external], .topLevel, .never)
+        case .raftRead:
+            Row("raft:read", 2...3, "node key [options]", .cluster, [.reads, .external], .topLevel, .host)
+                .accepting(options: ["consistency"])
+        case .writeToDisk:
+            Row("write-to-disk", 1...2, "value [file]", .cluster, [.writes, .external], .topLevel, .never)
+        case .readFromDisk:
+            Row("read-from-disk", 0...1, "[file]", .cluster, [.reads, .external, .plannable], .topLevel, .host)
+
+        // Actors
+        case .distributedActor:
+            Row(
+                "define-distributed-actor",
+                2...2,
+                "name options",
+                .actors,
+                [.writes, .callback, .plannable, .persists],
+                .anywhere,
+                .never
+            )
+        case .spawnActor:
+            Row(
+                "spawn-actor",
+                1...3,
+                "type [key] [options]",
+                .actors,
+                [.writes, .startsActors],
+                .topLevelOrActor,
+                .host
+            )
+        case .actorAddress: Row("actor", 1...2, "type [key]", .actors, [.reads, .startsActors], .outsideJobs, .never)
+        case .send:
+            Row(
+                "!",
+                2...2,
+                "actor message",
+                .actors,
+                [.writes, .serializes, .startsActors, .persists],
+                .topLevelOrActor,
+                .host
+            )
+        case .ask:
+            Row(
+                "?",
+                2...2,
+                "actor message",
+                .actors,
+                [.writes, .serializes, .startsActors, .persists],
+                .topLevelOrActor,
+                .handler
+            )
+        case .sendAfter:
+            Row(
+                "send-after",
+                3...3,
+                "time actor message",
+                .actors,
+                [.writes, .serializes, .startsActors, .persists],
+                .topLevelOrActor,
+                .host
+            )
+        case .selfAddress: Row("self", 0...0, "", .actors, .reads, .only(.actorIdentity), .never)
+        case .become: Row("become", 1...1, "state", .actors, [.writes, .serializes], .only(.actor), .never)
+        case .stopActor: Row("stop", 0...0, "", .actors, .writes, .only(.actor), .never)
+        case .watchActor: Row("watch", 1...1, "actor", .actors, .writes, .only(.actor), .never)
+        case .discoverActors:
+            Row("discover-actors", 1...1, "type", .actors, [.reads, .startsActors, .persists], .topLevel, .host)
+        case .rebalanceActors: Row("rebalance-actors", 0...0, "", .actors, .writes, .topLevel, .never)
+        case .migrateActorsFrom:
+            Row("migrate-actors-from", 1...1, "node", .actors, [.writes, .startsActors], .topLevel, .host)
+        case .distributeState:
+            Row("distribute-state", 2...2, "nodes state", .actors, [.writes, .serializes], .only(.actor), .never)
+        case .invariant:
+            Row(
+                "define-invariant",
+                2...2,
+                "name function",
+                .actors,
+                [.writes, .callback, .plannable],
+                .anywhere,
+                .never
+            )
+        case .stateOf: Row("state-of", 1...1, "actor", .actors, .reads, .only(.invariant), .never)
+
+        // Transactional store
+        case .putEntry:
+            Row("put!", 3...4, "map key value [options]", .store(.map), [.writes, .serializes], .transactional, .host)
+                .accepting(options: ["ttl"])
+        case .removeEntry: Row("remove!", 2...2, "map key", .store(.map), .writes, .transactional, .host)
+        case .exchangeEntry:
+            Row("cas!", 4...4, "map key expected value", .store(.map), [.writes, .serializes], .transactional, .host)
+        case .updateEntry:
+            Row("update!", 3..., "map key function argument…", .store(.map), .writes, .transactional, .host)
+        case .enqueue:
+            Row("enqueue!", 2...2, "queue value", .store(.queue), [.writes, .serializes], .transactional, .host)
+        case .dequeue:
+            Row("dequeue!", 1...2, "queue [options]", .store(.queue), [.writes, .startsActors], .transactional, .host)
+                .accepting(options: ["wait"])
+        case .leaseItem:
+            Row("lease!", 2...3, "queue time [options]", .store(.queue), [.writes, .startsActors], .topLevel, .host)
+                .accepting(options: ["wait"])
+        case .finishItem: Row("done!", 2...2, "queue item", .store(.queue), .writes, .transactional, .host)
+        case .withLock: Row("with-lock", 2..., "lock body…", .store(.lock), .writes, .topLevel, .handler)
+        case .scanMap: Row("scan-map", 1...2, "map [prefix]", .store(.map), .reads, .topLevel, .host)
+        case .watchMap:
+            Row("watch-map", 2...2, "map function", .store(.map), [.writes, .callback], .topLevel, .handler)
+        case .transaction:
+            Row("distributed-transaction", 1...2, "[options] function", .transaction, .writes, .transactional, .handler)
+        }
+    }
+}

@@ -1,0 +1,126 @@
+/// One row of the table of builtins.
+package struct BuiltinDefinition: Sendable {
+    /// The component that evaluates a call.
+    package enum Handler: Hashable, Sendable {  // tidy:allow the standard term for the code that serves a call
+        /// The machine computes the result from the arguments.
+        case pure
+        /// The machine itself acts: it emits or throws.
+        case machine
+        /// The store if the first argument is a distributed map, and otherwise the machine.
+        case mapLookup
+        case output
+        case environment
+        /// The operator that is processing the current record or window.
+        case `operator`
+        case jobs
+        case cluster
+        case actors
+        /// The transactional store. The first argument has the given form.
+        case store(DataForm)
+        /// The compiler turns the call into instructions that open and commit a transaction.
+        case transaction
+    }
+
+    /// What a call does in addition to returning a value.
+    ///
+    /// Raising an error is not an effect.
+    package struct Effects: OptionSet, Sendable {
+        package let rawValue: UInt16
+
+        package init(rawValue: UInt16) { self.rawValue = rawValue }
+
+        /// The result depends on more than the arguments.
+        package static let reads = Effects(rawValue: 1 << 0)
+        /// The call changes state or prints.
+        package static let writes = Effects(rawValue: 1 << 1)
+        /// The call produces output of a job.
+        package static let emits = Effects(rawValue: 1 << 2)
+        /// The arguments are encoded, so the checker requires values that can be sent or stored.
+        package static let serializes = Effects(rawValue: 1 << 3)
+        /// The last argument holds functions that are called later, so the machine keeps it alive.
+        package static let callback = Effects(rawValue: 1 << 4)
+        /// The call reaches jobs, files or nodes, so `weir sim` refuses it.
+        package static let external = Effects(rawValue: 1 << 5)
+        /// The call is safe to evaluate while a program is only being planned.
+        package static let plannable = Effects(rawValue: 1 << 6)
+        /// The program's actors must be running before the call.
+        package static let startsActors = Effects(rawValue: 1 << 7)
+        /// A program that contains the call has state in the transactional store.
+        package static let persists = Effects(rawValue: 1 << 8)
+    }
+
+    /// Where a program may call the builtin.
+    package enum Context: Hashable, Sendable {
+        case anywhere
+        /// In functions of a job that may emit.
+        case emitter
+        /// In one kind of function of a job, an actor or an invariant.
+        case only(LimitedPlace)
+        case topLevel
+        /// At the top level and in transient actors, which are the two places that can wait.
+        case blocking
+        /// At the top level and in actors, but not in a transaction, which may be retried.
+        case topLevelOrActor
+        /// At the top level, in actors and in transactions.
+        case transactional
+        /// Everywhere but in functions of a job.
+        case outsideJobs
+    }
+
+    /// Who records a top-level call in the journal, so that a restarted program does not repeat it.
+    package enum Journaling: Sendable {
+        /// The call is evaluated again after a restart.
+        case never
+        /// The host records the result and replays it without calling the handler.
+        case host
+        /// The handler records what it needs, because a replay must also restore the handler's state.
+        case handler
+    }
+
+    package let signature: Builtin.Signature
+
+    /// Optional arguments are in brackets, and `…` follows an argument that may be repeated.
+    let argumentNames: String
+    let handler: Handler
+    let effects: Effects
+    let context: Context
+    let journaling: Journaling
+    private(set) var optionNames: [String] = []
+
+    /// `names` is the name followed by its aliases, separated by spaces.
+    init(
+        _ names: String,
+        _ argumentCount: some RangeExpression<Int>,
+        _ argumentNames: String,
+        _ handler: Handler,
+        _ effects: Effects,
+        _ context: Context,
+        _ journaling: Journaling
+    ) {
+        let words = names.split(separator: " ").map { String($0) }
+        let counts = argumentCount.relative(to: 0..<Int.max)
+        self.signature = Builtin.Signature(
+            name: words[0],
+            minimumCount: counts.lowerBound,
+            maximumCount: counts.upperBound == .max ? nil : counts.upperBound - 1,
+            aliases: Array(words.dropFirst())
+        )
+        self.argumentNames = argumentNames
+        self.handler = handler
+        self.effects = effects
+        self.context = context
+        self.journaling = journaling
+    }
+
+    /// Defines a function of its arguments alone: it has no effects, works anywhere and is never journaled.
+    static func pure(_ names: String, _ argumentCount: some RangeExpression<Int>, _ argumentNames: String) -> Self {
+        Self(names, argumentCount, argumentNames, .pure, [], .anywhere, .never)
+    }
+
+    /// Adds the keyword options that may follow the arguments.
+    func accepting(options: [String]) -> Self {
+        var row = self
+        row.optionNames = options
+        return row
+    }
+}

@@ -1,0 +1,68 @@
+/// A top-level form that defines a job, an actor or another named object: `(define-… name option…)`.
+///
+/// Each form is a case and a row in this file, and a function that lowers it.
+enum DefiningForm: String, CaseIterable {
+    case mapReduce = "define-mapreduce"
+    case streamingJob = "define-streaming-job"
+    case streamProcessor = "define-stream-processor"
+    case raftNode = "define-raft-node"
+    case distributedActor = "define-distributed-actor"
+    case invariant = "define-invariant"
+    case supervisor = "define-supervisor"
+
+    /// One row of the table of defining forms.
+    struct Definition {
+        /// What follows the name, for error messages.
+        let operands: String
+
+        /// What the defined name stands for.
+        let role: GlobalTable.Role
+
+        /// Records what other forms must know about this one before any form is lowered.
+        let declare: ((inout ActorTable, [SyntaxNode]) -> Void)?
+        let lower: (inout Lowering, [SyntaxNode], SourceRange) -> Expression
+    }
+
+    var usage: String { "(\(self.rawValue) name \(self.definition.operands))" }
+
+    var definition: Definition {
+        switch self {
+        case .mapReduce: self.job(.mapReduce, ":input … :output … :map … :reduce …")
+        case .streamingJob: self.job(.streamingJob, ":input … :output … :window … :map … :reduce …")
+        case .streamProcessor:
+            self.job(.streamProcessor, ":source … :sink … (filter …)… (map …)… (window … (group-by … (aggregate …)))")
+        case .raftNode:
+            Definition(
+                operands: ":election-timeout 150 :heartbeat-interval 50",
+                role: .value,
+                declare: nil,
+                lower: { $0.lowerRaftNode($1, range: $2) }
+            )
+        case .distributedActor:
+            Definition(
+                operands: ":state value (receive ((message argument…) body…)…)",
+                role: .actor,
+                declare: { $0.collect($1) },
+                lower: { $0.lowerActor($1, range: $2) }
+            )
+        case .invariant:
+            Definition(
+                operands: "(lambda () condition)",
+                role: .value,
+                declare: nil,
+                lower: { $0.lowerInvariant($1, range: $2) }
+            )
+        case .supervisor:
+            Definition(
+                operands: ":strategy 'one-for-one (on-failure (lambda (actor error) 'restart))",
+                role: .actor,
+                declare: { $0.collect(supervisor: $1) },
+                lower: { $0.lowerSupervisor($1, range: $2) }
+            )
+        }
+    }
+
+    private func job(_ kind: JobForm.Kind, _ operands: String) -> Definition {
+        Definition(operands: operands, role: .job, declare: nil, lower: { $0.lowerJob(self, kind, $1, range: $2) })
+    }
+}
