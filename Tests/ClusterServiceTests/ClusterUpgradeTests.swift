@@ -1,6 +1,6 @@
 import ClusterCore
 import CoreTypes
-import Maps
+import RaftKV
 import Testing
 
 @testable import ClusterService
@@ -64,9 +64,9 @@ extension ServiceKind {
     }
 
     @Test func `a group of a service waits until all nodes know the service`() async throws {
-        try await TestCluster.run(nodes: 3, services: [.maps]) { cluster in
+        try await TestCluster.run(nodes: 3, services: [.raftKV]) { cluster in
             try await cluster.set("a", "1", through: 0)
-            try await Self.restart(0, of: cluster, with: [.maps, .counters])
+            try await Self.restart(0, of: cluster, with: [.raftKV, .counters])
             try await Self.waitUntilSaid("counters", 1, by: 0, to: 0, cluster)
             let refusal = await #expect(throws: ClusterError.self) {
                 try await cluster.nodes[0].makeGroup("visits", of: .counters)
@@ -75,7 +75,7 @@ extension ServiceKind {
             #expect(text.contains("node 2 at ") && text.contains("node 3 at ") && text.contains("upgrade"), "\(text)")
             #expect(await cluster.nodes[0].version(of: .counters) == 0)
 
-            try await Self.restart(1, 2, of: cluster, with: [.maps, .counters])
+            try await Self.restart(1, 2, of: cluster, with: [.raftKV, .counters])
             try await cluster.wait(for: "all know counters", through: 1) {
                 await cluster.nodes[1].version(of: .counters) == 1
             }
@@ -128,8 +128,8 @@ extension ServiceKind {
     }
 
     @Test func `a newcomer that can't read what the cluster writes isn't let in`() async throws {
-        try await TestCluster.run(nodes: 1, services: [.maps, .counters]) { cluster in
-            cluster.services = [.maps]
+        try await TestCluster.run(nodes: 1, services: [.raftKV, .counters]) { cluster in
+            cluster.services = [.raftKV]
             try await cluster.add(joiningFor: 10_000)
             try await cluster.nodes[0].remove(2)
             await cluster.stop(1)
@@ -142,7 +142,7 @@ extension ServiceKind {
             let text = "\(try #require(refusal))"
             #expect(text.contains("too old to read the counters"), "\(text)")
 
-            cluster.services = [.maps, .counters]
+            cluster.services = [.raftKV, .counters]
             try await cluster.add(joiningFor: 10_000)
             #expect(await cluster.nodes[0].version(of: .counters) == 1)
         }

@@ -4,7 +4,6 @@ import GossipCore
 import NIOCore
 import NIOEmbedded
 import RaftCore
-import SwiftProtobuf
 import Testing
 
 @testable import ClusterService
@@ -79,11 +78,11 @@ import Testing
     func `damaged bytes are a message or an error`(seed: UInt64) throws {
         var random = SplitMix64(seed: seed)
         let message = RaftMessage.examples[random.next(in: 0..<RaftMessage.examples.count)]
-        var bytes: [UInt8] = try Weir_Cluster_ClusterMessage.with { $0.raft = message.encoded(group: "g") }
+        var bytes: [UInt8] = Weir_Cluster_ClusterMessage.with { $0.raft = message.encoded(group: "g") }
             .serializedBytes()
         for _ in 0..<3 { bytes[random.next(in: 0..<bytes.count)] = UInt8(truncatingIfNeeded: random.next()) }
 
-        guard let envelope = try? Weir_Cluster_ClusterMessage(serializedBytes: bytes, options: Frame.decodingOptions)
+        guard let envelope = try? Weir_Cluster_ClusterMessage(serializedBytes: bytes)
         else { return }
         if let read = RaftMessage(envelope.raft) { #expect(RaftMessage(read.encoded(group: "g")) == read) }
     }

@@ -2,7 +2,7 @@ import ClusterCore
 import CoreTypes
 import Credentials
 import Foundation
-import Maps
+import RaftKV
 import Synchronization
 import Testing
 
@@ -33,7 +33,7 @@ import Testing
             let before = await cluster.nodes[2].address
             await cluster.stop(2)
             try await cluster.start(2, isElsewhere: true)
-            for number in 0..<5 { try await cluster.nodes[0].makeGroup("group-\(number)", of: .maps) }
+            for number in 0..<5 { try await cluster.nodes[0].makeGroup("group-\(number)", of: .raftKV) }
 
             let address = await cluster.nodes[2].address
             #expect(address != before)

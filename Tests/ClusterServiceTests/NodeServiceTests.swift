@@ -1,5 +1,5 @@
 import ClusterCore
-import Maps
+import RaftKV
 import Testing
 
 @testable import ClusterService
@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test func `a group is its service's again when its nodes have been started again`() async throws {
-        try await TestCluster.run(nodes: 1, services: [.counters, .maps]) { cluster in
+        try await TestCluster.run(nodes: 1, services: [.counters, .raftKV]) { cluster in
             try await cluster.nodes[0].makeGroup("visits", of: .counters)
             _ = try await Self.add(4, to: "visits", through: cluster.nodes[0])
             try await cluster.set("a", "1", through: 0)
@@ -81,11 +81,11 @@ import Testing
     }
 
     @Test func `a group belongs to one service`() async throws {
-        try await TestCluster.run(nodes: 1, services: [.counters, .maps]) { cluster in
+        try await TestCluster.run(nodes: 1, services: [.counters, .raftKV]) { cluster in
             try await cluster.nodes[0].makeGroup("visits", of: .counters)
 
             await #expect(throws: ClusterError.self) {
-                try await cluster.nodes[0].makeGroup("visits", of: .maps)
+                try await cluster.nodes[0].makeGroup("visits", of: .raftKV)
             }
         }
     }

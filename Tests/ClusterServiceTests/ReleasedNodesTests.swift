@@ -1,7 +1,7 @@
 import ClusterCore
 import CoreTypes
 import Foundation
-import Maps
+import RaftKV
 import Testing
 
 @testable import ClusterService
@@ -23,7 +23,7 @@ struct ReleasedNodesTests {
             try await Self.wait(for: "it says what it reads", nodes[0]) {
                 await nodes[0].directory.nodes[3]?.labels.versions["counters"] == 1
             }
-            try await nodes[0].makeGroup(Self.group, of: .maps)
+            try await nodes[0].makeGroup(Self.group, of: .raftKV)
             try await Self.set("a", "1", through: nodes[0])
 
             for released in [first, second] {
@@ -61,7 +61,7 @@ struct ReleasedNodesTests {
         configuration.seeds = try seed.map { [try #require(NodeAddress($0))] } ?? []
         if let address { configuration.listen = try #require(NodeAddress(address)) }
         configuration.callTimeout = 10_000
-        let node = ClusterNode(configuration: configuration, services: [.maps, .counters]) { _ in }
+        let node = ClusterNode(configuration: configuration, services: [.raftKV, .counters]) { _ in }
         do {
             try await node.start(httpAddress: "127.0.0.1:0")
         } catch {

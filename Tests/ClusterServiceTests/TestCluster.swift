@@ -3,11 +3,11 @@ import CoreTypes
 import Credentials
 import Environment
 import Foundation
-import Maps
 import NIOCore
 import NIOPosix
 import Platform
 import RaftCore
+import RaftKV
 import Testing
 
 @testable import ClusterService
@@ -40,7 +40,7 @@ final class TestCluster {
         nodes count: Int,
         snapshotThreshold: Int = 10_000,
         isSecured: Bool = false,
-        services: [ServiceKind] = [.maps],
+        services: [ServiceKind] = [.raftKV],
         _ body: (TestCluster) async throws -> Void
     ) async throws {
         let cluster = TestCluster(
@@ -132,7 +132,7 @@ final class TestCluster {
     // MARK: Clients
 
     func set(_ key: String, _ value: String, through node: Int) async throws {
-        try await self.nodes[node].makeGroup(Self.group, of: .maps)
+        try await self.nodes[node].makeGroup(Self.group, of: .raftKV)
         let command = KeyValueCommand(key: Array(key.utf8), value: Array(value.utf8))
         let result = try await self.nodes[node].call(.command(command.encoded), group: Self.group)
         guard case .done = KeyValueOutcome(result) else { throw ClusterError.refused("\(result)") }

@@ -2,7 +2,6 @@ import CoreTypes
 import Credentials
 import CredentialsTestKit
 import NIOCore
-import NIOSSL
 import Testing
 
 @testable import SecureChannels
@@ -84,7 +83,7 @@ import Testing
 
     @Test func `TLS 1.2 is refused, with or without a good certificate`() async throws {
         for credentials in [nil, self.beta] {
-            let ends = try await self.connect { try Self.secure($0, with: credentials, version: .tlsv12) }
+            let ends = try await self.connect { try Self.secure($0, with: credentials, version: .tls12) }
 
             #expect(ends.server.refusal == .notTLS13)
             #expect(ends.server.peer == nil)
@@ -155,24 +154,11 @@ import Testing
     private static func secure(
         _ channel: any Channel,
         with credentials: NodeCredentials?,
-        version: TLSVersion = .tlsv13
+        version: TLSContext.Version = .tls13
     ) throws {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.certificateVerification = .none
-        configuration.verifySignatureAlgorithms = [.ed25519]
-        configuration.signingSignatureAlgorithms = [.ed25519]
-        configuration.minimumTLSVersion = version
-        configuration.maximumTLSVersion = version
-        if let credentials {
-            configuration.certificateChain = [
-                .certificate(try NIOSSLCertificate(bytes: credentials.certificate.bytes, format: .der))
-            ]
-            let key = try NIOSSLPrivateKey(bytes: credentials.key.encoded, format: .der)
-            configuration.privateKey = .privateKey(key)
-        }
-        let context = try NIOSSLContext(configuration: configuration)
-        let handler = try NIOSSLClientHandler(context: context, serverHostname: nil)
-        try channel.pipeline.syncOperations.addHandler(handler)
+        let context = try TLSContext.node(isServer: false, credentials, version: version)
+        let connection = try TLSConnection(context) { _ in true }
+        try channel.pipeline.syncOperations.addHandler(TLSChannelCodec(connection))
     }
 }
 

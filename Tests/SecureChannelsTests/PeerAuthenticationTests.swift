@@ -2,7 +2,6 @@ import Credentials
 import CredentialsTestKit
 import NIOCore
 import NIOEmbedded
-import NIOTLS
 import Testing
 
 @testable import SecureChannels
@@ -35,7 +34,7 @@ import Testing
     @Test func `a handshake without a certificate ends the channel, whatever came before`() throws {
         let channel = try Self.channel(Self.refusing())
 
-        channel.pipeline.fireUserInboundEventTriggered(TLSUserEvent.handshakeCompleted(negotiatedProtocol: nil))
+        channel.pipeline.fireUserInboundEventTriggered(TLSHandshakeCompleted())
 
         #expect(!channel.isActive)
         #expect(throws: PeerRefusal.noCertificate) { try channel.throwIfErrorCaught() }

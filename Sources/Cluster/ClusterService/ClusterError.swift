@@ -26,4 +26,14 @@ package enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
         case .node(let what): what
         }
     }
+
+    /// Whether the same request may succeed if it is retried.
+    ///
+    /// Only an idempotent request may be retried.
+    package var isTransient: Bool {
+        switch self {
+        case .unavailable, .unknownOutcome, .overloaded: true
+        case .noSuchGroup, .refused, .node: false
+        }
+    }
 }

@@ -9,7 +9,6 @@ import NIOCore
 import NIOPosix
 import RaftCore
 import SecureChannels
-import SwiftProtobuf
 
 /// Sending to other nodes, and what comes from them.
 extension ClusterNode {

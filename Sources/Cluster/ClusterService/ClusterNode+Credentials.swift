@@ -44,7 +44,7 @@ extension ClusterNode {
             guard own?.certificate.isRenewalDue(at: time) != false else { return try self.use(own) }
             var request = Weir_Cluster_JoinRequest()
             request.version = Self.protocolVersion
-            request.certificateRequest = Data(
+            request.certificateRequest = Array(
                 CertificateRequest(
                     name: credentials.identity.name,
                     key: credentials.key,
@@ -70,7 +70,7 @@ extension ClusterNode {
             }
             guard let certificate else { return }
             var answer = Weir_Cluster_JoinAnswer()
-            answer.certificate = Data(certificate.bytes)
+            answer.certificate = Array(certificate.bytes)
             self.send(.joined(answer), to: node)
             self.flushLinks()
         } catch {
@@ -101,8 +101,8 @@ extension ClusterNode {
             guard let name = NodeName(self.address.host) ?? NodeName("node") else {
                 throw ClusterError.refused("\(self.address.host) names no node")
             }
-            request.secret = Data(token.secret)
-            request.certificateRequest = Data(
+            request.secret = Array(token.secret)
+            request.certificateRequest = Array(
                 CertificateRequest(name: name, key: key, authority: token.authority).bytes
             )
             return key
@@ -161,8 +161,8 @@ extension ClusterNode {
             let certificate = try authority.certify(newcomer.request, as: id, at: time)
             return (authority.certificate.bytes, certificate.bytes)
         }
-        answer.authority = Data(authority)
-        answer.certificate = Data(certificate)
+        answer.authority = Array(authority)
+        answer.certificate = Array(certificate)
     }
 
     private static func newcomer(

@@ -209,7 +209,7 @@ extension ClusterNode {
     /// Has something done, once, when this node was asked to go and nobody needs it any more.
     package func whenRemoved(_ action: @escaping @Sendable () -> Void) {
         self.onRemoval = action
-        if self.identity.hasLeft_p { action() }
+        if self.identity.hasLeft { action() }
     }
 
     /// After it has decided nothing for so long, others know that too.
@@ -229,9 +229,9 @@ extension ClusterNode {
 
     /// Notes that this node belongs to the cluster no more, and ends it.
     func leave() {
-        guard !self.identity.hasLeft_p else { return }
+        guard !self.identity.hasLeft else { return }
         self.log("this node was removed from the cluster")
-        self.identity.hasLeft_p = true
+        self.identity.hasLeft = true
         let (identity, log, onRemoval) = (self.identity, self.log, self.onRemoval)
         let file = IdentityFile(disk: self.disk, directory: self.configuration.directory)
         self.files.submit { _ in

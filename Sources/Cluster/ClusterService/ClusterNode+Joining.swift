@@ -9,7 +9,6 @@ import NIOPosix
 import Platform
 import RaftCore
 import SecureChannels
-import SwiftProtobuf
 
 /// How a node becomes a member.
 extension ClusterNode {
@@ -21,7 +20,7 @@ extension ClusterNode {
     func identify() async throws(ClusterError) -> RecoveredState {
         let file = IdentityFile(disk: self.disk, directory: self.configuration.directory)
         if let known = try file.read() { self.identity = known }
-        guard !self.identity.hasLeft_p else {
+        guard !self.identity.hasLeft else {
             throw .node(
                 "can't start: this node was removed from its cluster; start it with an empty --data directory to join as a new node"
             )

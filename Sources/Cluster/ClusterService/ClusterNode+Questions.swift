@@ -115,7 +115,7 @@ extension ClusterNode {
         _ give: @escaping @Sendable ([UInt8]) -> Void
     ) {
         // A node that is starting has nobody yet who answers: it is asked again.
-        self.services[service]?.asked(request, by: node, answer: give)
+        self.receivers[service]?.asked(request, by: node, answer: give)
     }
 
     func take(_ call: Weir_Cluster_NodeCall, from node: ReplicaID) {

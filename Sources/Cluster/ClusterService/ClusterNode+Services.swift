@@ -4,16 +4,27 @@ package import CoreTypes
 import FoundationEssentials
 import NIOCore
 import RaftCore
-import SwiftProtobuf
 
 /// What the services of this node are told, and what they tell each other.
 extension ClusterNode {
-    /// From now on a service is told what this node knows, and answers for the node.
+    /// Attaches a service that observes the groups of a kind and receives its messages.
     package func attach(_ service: any NodeService, as kind: ServiceKind) {
-        precondition(self.kinds[kind.name] != nil, "the node was made without the service '\(kind.name)'")
-        self.services[kind.name] = service
+        self.attach(service, observing: kind, receiving: kind)
+    }
+
+    /// Attaches a service.
+    ///
+    /// Every service receives ticks and membership changes, and contributes metrics.
+    package func attach(_ service: any NodeService, observing groups: ServiceKind?, receiving messages: ServiceKind?) {
+        for case let kind? in [groups, messages] {
+            precondition(self.kinds[kind.name] != nil, "the node was made without the service '\(kind.name)'")
+        }
+        self.services.append(service)
+        if let messages { self.receivers[messages.name] = service }
         service.changed(self.members)
-        for host in self.sortedHosts where host.service == kind.name { self.tellService(of: host) }
+        guard let groups else { return }
+        self.groupObservers[groups.name] = service
+        for host in self.sortedHosts where host.service == groups.name { self.tellService(of: host) }
     }
 
     var sortedHosts: [ReplicaHost] { self.hosts.values.sorted { $0.group < $1.group } }
@@ -29,7 +40,7 @@ extension ClusterNode {
     // MARK: Groups
 
     func tellService(of host: ReplicaHost) {
-        guard !host.isCutOff, let service = host.service.flatMap({ self.services[$0] }),
+        guard !host.isCutOff, let service = host.service.flatMap({ self.groupObservers[$0] }),
             let view = self.view(of: host.group)
         else { return }
         service.changed(view)
@@ -62,7 +73,7 @@ extension ClusterNode {
             guard isCutOff != host.isCutOff else { continue }
             host.isCutOff = isCutOff
             if isCutOff {
-                host.service.flatMap { self.services[$0] }?.lostLeader(of: host.group)
+                host.service.flatMap { self.groupObservers[$0] }?.lostLeader(of: host.group)
             } else {
                 self.tellService(of: host)
             }
@@ -84,7 +95,7 @@ extension ClusterNode {
         }
         guard members != self.members else { return }
         self.members = members
-        for service in self.services.values { service.changed(members) }
+        for service in self.services { service.changed(members) }
     }
 
     // MARK: Messages
@@ -117,12 +128,11 @@ extension ClusterNode {
     func takeMessageOfJobs(_ payload: Weir_Cluster_ClusterMessage.OneOf_Payload, from node: ReplicaID) {
         var message = Weir_Cluster_ClusterMessage()
         message.payload = payload
-        guard let bytes: [UInt8] = try? message.serializedBytes() else { return }  // it was read from such bytes
-        self.deliver(bytes, from: node, to: NamelessService.jobs)
+        self.deliver(message.serializedBytes(), from: node, to: NamelessService.jobs)
     }
 
     private func deliver(_ message: [UInt8], from node: ReplicaID, to service: String) {
         // A node that is starting has no services yet, and another version may not know one.
-        self.services[service]?.received(message, from: node)
+        self.receivers[service]?.received(message, from: node)
     }
 }

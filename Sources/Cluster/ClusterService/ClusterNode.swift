@@ -1,5 +1,5 @@
-import ClusterMessages
 package import ClusterCore
+import ClusterMessages
 package import CoreTypes
 import Credentials
 import Environment
@@ -9,7 +9,6 @@ import NIOPosix
 import Platform
 import RaftCore
 import SecureChannels
-import SwiftProtobuf
 
 /// One node of a cluster: its replicas, its connections to others, and what it knows of them.
 ///
@@ -62,7 +61,11 @@ package actor ClusterNode {
 
     /// The services whose groups this node can keep, by name; and those that run here.
     let kinds: [String: ServiceKind]
-    var services: [String: any NodeService] = [:]
+    var services: [any NodeService] = []
+
+    /// The service that observes the groups of a kind, and the one that receives its messages, by the kind's name.
+    var groupObservers: [String: any NodeService] = [:]
+    var receivers: [String: any NodeService] = [:]
 
     /// The nodes that belong to the cluster, as the services were told.
     package internal(set) var members: [ClusterMember] = []
@@ -254,7 +257,7 @@ package actor ClusterNode {
         for host in self.sortedHosts { self.perform(host.tick(now: now), of: host) }
         self.noteSilence()
         self.compareClocks()
-        for service in self.services.values { service.ticked(self) }
+        for service in self.services { service.ticked(self) }
         if self.tickCount % Self.ticksPerGossip == 0 { self.perform(self.gossip.step(.tick(now: now))) }
         if self.tickCount % Self.ticksPerLook == 0 { self.lookAtViews() }
         // tidy:allow bridges from the event loop

@@ -1,6 +1,5 @@
 import ClusterMessages
 import GossipCore
-import SwiftProtobuf
 
 /// Gossip's messages as they go over a connection.
 extension GossipMessage {
@@ -67,7 +66,7 @@ extension MemberRecord {
         case .suspect: status = .suspect
         case .unreachable: status = .unreachable
         case .left: status = .left
-        case .UNRECOGNIZED: return nil
+        default: return nil
         }
         self.init(
             id: NodeID(record.id),

@@ -1,6 +1,6 @@
 import ClusterMessages
 import Environment
-import SwiftProtobuf
+import FoundationEssentials
 
 /// What a node remembers of itself, in its data directory: whole or not at all.
 struct IdentityFile: Sendable {
@@ -27,7 +27,7 @@ struct IdentityFile: Sendable {
             throw self.unreadable
         }
         do {
-            return try Weir_Cluster_NodeIdentity(jsonString: text)
+            return try JSONDecoder().decode(StoredIdentity.self, from: Data(text.utf8)).message
         } catch {
             throw self.unreadable
         }
@@ -55,7 +55,9 @@ struct IdentityFile: Sendable {
 
     func write(_ identity: Weir_Cluster_NodeIdentity) throws(ClusterError) {
         do {
-            let bytes = Array(try identity.jsonString().utf8)
+            let encoder = JSONEncoder()
+            encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+            let bytes = Array(try encoder.encode(StoredIdentity(identity)))
             let draft = "\(self.path).new"
             if try self.disk.list(self.directory).contains("\(Self.name).new") { try self.disk.remove(draft) }
             let file = try self.disk.createFile(draft)
@@ -65,6 +67,76 @@ struct IdentityFile: Sendable {
             try self.disk.synchronizeDirectory(self.directory)
         } catch {
             throw .node("can't note who this node is: \(error)")
+        }
+    }
+}
+
+/// The JSON mapping of proto3 for `NodeIdentity`, in which a missing field has its default value.
+private struct StoredIdentity: Codable {
+    struct ID: Codable {
+        let node: UInt32
+        let incarnation: UInt32?
+
+        init(_ id: Weir_Cluster_NodeID) { (self.node, self.incarnation) = (id.node, id.incarnation) }
+
+        var message: Weir_Cluster_NodeID {
+            .with { ($0.node, $0.incarnation) = (self.node, self.incarnation ?? 0) }
+        }
+    }
+
+    struct Node: Codable {
+        let id: ID
+        let address: String?
+    }
+
+    private struct Key: CodingKey {
+        let stringValue: String
+        var intValue: Int? { nil }
+
+        init(stringValue: String) { self.stringValue = stringValue }
+        init?(intValue: Int) { nil }
+    }
+
+    let cluster: String?
+    let id: ID?
+    let nodes: [Node]?
+    let birth: Data?
+    let clusterName: String?
+    let hasLeft: Bool?
+
+    init(_ identity: Weir_Cluster_NodeIdentity) {
+        self.cluster = identity.cluster
+        self.id = identity.hasID ? ID(identity.id) : nil
+        self.nodes = identity.nodes.map { Node(id: ID($0.id), address: $0.address) }
+        self.birth = Data(identity.birth)
+        self.clusterName = identity.clusterName.isEmpty ? nil : identity.clusterName
+        self.hasLeft = identity.hasLeft ? true : nil
+    }
+
+    /// An unknown field is an error: if a damaged name were ignored, the node would forget its identity.
+    init(from decoder: any Decoder) throws {
+        let fields = try decoder.container(keyedBy: CodingKeys.self)
+        guard try decoder.container(keyedBy: Key.self).allKeys.count == fields.allKeys.count else {
+            throw DecodingError.dataCorrupted(.init(codingPath: [], debugDescription: "unknown field"))
+        }
+        self.cluster = try fields.decodeIfPresent(String.self, forKey: .cluster)
+        self.id = try fields.decodeIfPresent(ID.self, forKey: .id)
+        self.nodes = try fields.decodeIfPresent([Node].self, forKey: .nodes)
+        self.birth = try fields.decodeIfPresent(Data.self, forKey: .birth)
+        self.clusterName = try fields.decodeIfPresent(String.self, forKey: .clusterName)
+        self.hasLeft = try fields.decodeIfPresent(Bool.self, forKey: .hasLeft)
+    }
+
+    var message: Weir_Cluster_NodeIdentity {
+        .with { identity in
+            identity.cluster = self.cluster ?? ""
+            if let id { identity.id = id.message }
+            identity.nodes = (self.nodes ?? []).map { node in
+                .with { ($0.id, $0.address) = (node.id.message, node.address ?? "") }
+            }
+            identity.birth = Array(self.birth ?? Data())
+            identity.clusterName = self.clusterName ?? ""
+            identity.hasLeft = self.hasLeft ?? false
         }
     }
 }

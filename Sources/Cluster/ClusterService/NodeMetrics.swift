@@ -105,7 +105,21 @@ extension ClusterNode {
             .counter,
             [("", UInt64(self.misbehavedCount))]
         )
-        for (_, service) in self.services.sorted(by: { $0.key < $1.key }) { service.count(into: &metrics) }
+        for service in self.services { service.count(into: &metrics) }
         return metrics
+    }
+}
+
+extension NodeMetrics {
+    /// Formats the labels of one sample.
+    package static func labels(_ pairs: [(name: String, value: String)]) -> String {
+        pairs.map { "\($0.name)=\"\(self.escaped($0.value))\"" }.joined(separator: ",")
+    }
+
+    private static func escaped(_ text: String) -> String {
+        text.reduce(into: "") { result, character in
+            if character == "\\" || character == "\"" { result.append("\\") }
+            result.append(character.isNewline ? " " : character)
+        }
     }
 }

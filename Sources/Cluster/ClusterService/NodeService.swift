@@ -4,7 +4,7 @@ package import CoreTypes
 /// A service as one node has it: jobs, actors.
 ///
 /// The node keeps the replicas of the service's groups and the connections to other nodes; the service learns what
-/// becomes of them here. Every function is called on the node's event loop, and returns at once.
+/// becomes of them here. Every function but ``stop()`` is called on the node's event loop, and returns at once.
 package protocol NodeService: AnyObject, Sendable {
     /// A group of the service has changed on this node, or its leader has, or who of its voters is up.
     func changed(_ group: GroupView)
@@ -27,6 +27,9 @@ package protocol NodeService: AnyObject, Sendable {
 
     /// Adds what the service counts.
     func count(into metrics: inout NodeMetrics)
+
+    /// Ends the service's work before the node shuts down. It may block, so it is not called on the event loop.
+    func stop()
 }
 
 extension NodeService {
@@ -37,6 +40,7 @@ extension NodeService {
     package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {}
     package func ticked(_ node: isolated ClusterNode) {}
     package func count(into metrics: inout NodeMetrics) {}
+    package func stop() {}
 }
 
 /// A group as one of its replicas knows it.

@@ -2,7 +2,6 @@ import ClusterMessages
 import CoreTypes
 import FoundationEssentials
 import RaftCore
-import SwiftProtobuf
 
 /// Raft's messages as they go over a connection.
 extension RaftMessage {
@@ -42,7 +41,7 @@ extension RaftMessage {
                     $0.session = session.rawValue
                     $0.previous = previous.rawValue
                     $0.hint = Weir_Cluster_LogPosition(hint)
-                    $0.hasLostEntries_p = hasLostEntries
+                    $0.hasLostEntries = hasLostEntries
                 }
             )
         case .heartbeat(let session, let commitIndex, let round):
@@ -129,7 +128,7 @@ extension RaftMessage {
                 session: ReplicationSession(rawValue: answer.session),
                 previous: LogIndex(received: answer.previous),
                 hint: LogPosition(answer.hint),
-                hasLostEntries: answer.hasLostEntries_p
+                hasLostEntries: answer.hasLostEntries
             )
         case .heartbeat(let heartbeat):
             .heartbeat(

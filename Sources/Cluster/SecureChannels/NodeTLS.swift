@@ -2,7 +2,6 @@ package import CoreTypes
 package import Credentials
 package import Environment
 package import NIOCore
-private import NIOSSL
 
 /// Secures the connections of a node: TLS 1.3, on which both sides show a certificate of the cluster's authority.
 ///
@@ -16,33 +15,18 @@ private import NIOSSL
 package struct NodeTLS: Sendable {
     private let authority: AuthorityCertificate
     private let clock: any WallClock
-    private let client: NIOSSLContext
-    private let server: NIOSSLContext
-    private let openServer: NIOSSLContext
+    private let client: TLSContext
+    private let server: TLSContext
+    private let openServer: TLSContext
 
     /// Prepares the contexts; takes a millisecond, and belongs on no event loop.
     package init(_ credentials: NodeCredentials, clock: any WallClock) throws(PeerRefusal) {
         self.authority = credentials.authority
         self.clock = clock
         do {
-            // The authority's certificate goes along so that newcomers can tell it by its fingerprint.
-            let chain = try [credentials.certificate.bytes, credentials.authority.bytes].map { bytes in
-                NIOSSLCertificateSource.certificate(try NIOSSLCertificate(bytes: bytes, format: .der))
-            }
-            let key = try NIOSSLPrivateKey(bytes: credentials.key.encoded, format: .der)
-            var configuration = TLSConfiguration.makeServerConfiguration(
-                certificateChain: chain,
-                privateKey: .privateKey(key)
-            )
-            configuration.useNodeCertificates()
-            self.server = try NIOSSLContext(configuration: configuration)
-            configuration.certificateVerification = .optionalVerification
-            self.openServer = try NIOSSLContext(configuration: configuration)
-            configuration = .makeClientConfiguration()
-            configuration.certificateChain = chain
-            configuration.privateKey = .privateKey(key)
-            configuration.useNodeCertificates()
-            self.client = try NIOSSLContext(configuration: configuration)
+            self.server = try .node(isServer: true, credentials)
+            self.openServer = try .node(isServer: true, credentials, requiresCertificate: false)
+            self.client = try .node(isServer: false, credentials)
         } catch {
             throw .failed("the TLS library refuses the node's certificate: \(error)")
         }
@@ -55,11 +39,7 @@ package struct NodeTLS: Sendable {
         let authentication = PeerAuthentication(admitsNewcomers: admitsNewcomers) {
             chain throws(PeerRefusal) in try self.judge(chain)
         }
-        let handler = NIOSSLServerHandler(
-            context: admitsNewcomers ? self.openServer : self.server,
-            customVerificationCallback: authentication.verify
-        )
-        try channel.pipeline.syncOperations.addHandlers(handler, authentication)
+        try channel.pipeline.secure(admitsNewcomers ? self.openServer : self.server, authentication)
     }
 
     /// Secures a channel that this node opened to another.
@@ -71,7 +51,7 @@ package struct NodeTLS: Sendable {
             guard let expected, certificate.identity.id != expected else { return certificate }
             throw .otherNode(certificate.identity, expected: expected)
         }
-        try channel.pipeline.secureClient(self.client, authentication)
+        try channel.pipeline.secure(self.client, authentication)
     }
 
     private func judge(_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate {
@@ -87,15 +67,13 @@ package struct NodeTLS: Sendable {
 package struct JoiningTLS: Sendable {
     private let token: JoinToken
     private let clock: any WallClock
-    private let client: NIOSSLContext
+    private let client: TLSContext
 
     package init(_ token: JoinToken, clock: any WallClock) throws(PeerRefusal) {
         self.token = token
         self.clock = clock
         do {
-            var configuration = TLSConfiguration.makeClientConfiguration()
-            configuration.useNodeCertificates()
-            self.client = try NIOSSLContext(configuration: configuration)
+            self.client = try .node(isServer: false, nil)
         } catch {
             throw .failed("the TLS library can't be set up: \(error)")
         }
@@ -106,7 +84,7 @@ package struct JoiningTLS: Sendable {
     /// Once the ``AuthenticatedPeer`` is announced, the token's secret may be sent, and not before.
     package func secureClient(_ channel: any Channel) throws {
         let authentication = PeerAuthentication { chain throws(PeerRefusal) in try self.judge(chain) }
-        try channel.pipeline.secureClient(self.client, authentication)
+        try channel.pipeline.secure(self.client, authentication)
     }
 
     /// Finds the authority by its fingerprint, and then holds the node's certificate against it.
@@ -122,25 +100,8 @@ package struct JoiningTLS: Sendable {
 }
 
 extension ChannelPipeline {
-    fileprivate func secureClient(_ context: NIOSSLContext, _ authentication: PeerAuthentication) throws {
-        let handler = try NIOSSLClientHandler(
-            context: context,
-            serverHostname: nil,
-            customVerificationCallback: authentication.verify
-        )
-        try self.syncOperations.addHandlers(handler, authentication)
-    }
-}
-
-extension TLSConfiguration {
-    /// TLS 1.3 with Ed25519 and nothing else; certificates are judged by ``PeerAuthentication``.
-    fileprivate mutating func useNodeCertificates() {
-        self.minimumTLSVersion = .tlsv13
-        self.maximumTLSVersion = .tlsv13
-        self.certificateVerification = .noHostnameVerification
-        self.verifySignatureAlgorithms = [.ed25519]
-        self.signingSignatureAlgorithms = [.ed25519]
-        // None, instead of those of the system.
-        self.trustRoots = .certificates([])
+    fileprivate func secure(_ context: TLSContext, _ authentication: PeerAuthentication) throws {
+        let connection = try TLSConnection(context, verifier: authentication.verify)
+        try self.syncOperations.addHandlers(TLSChannelCodec(connection), authentication)
     }
 }

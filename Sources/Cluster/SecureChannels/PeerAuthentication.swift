@@ -1,7 +1,5 @@
 package import Credentials
 internal import NIOCore
-internal import NIOSSL
-private import NIOTLS
 
 /// Who is at the other end of a channel: an event of its pipeline, fired once, before anything is read.
 package enum AuthenticatedPeer: Hashable, Sendable {
@@ -24,9 +22,6 @@ final class PeerAuthentication: ChannelInboundHandler {
     /// How long a handshake may take; a connection is given up that says nothing.
     static let handshakeTimeout = TimeAmount.seconds(10)
 
-    /// A node sends its own certificate and the authority's.
-    private static let chainLimit = 2
-
     private let judgement: Judgement
     private let admitsNewcomers: Bool
     private var verdict: Result<NodeCertificate, PeerRefusal>?
@@ -37,28 +32,11 @@ final class PeerAuthentication: ChannelInboundHandler {
         self.judgement = judgement
     }
 
-    /// What the TLS handler asks during the handshake, so that a peer that is refused learns it by an alert.
-    func verify(_ chain: [NIOSSLCertificate], promise: EventLoopPromise<NIOSSLVerificationResult>) {
-        let verdict = self.judge(chain)
+    /// Verifies the peer during the handshake, so that a refused peer receives an alert.
+    func verify(_ chain: [[UInt8]]) -> Bool {
+        let verdict = Result { () throws(PeerRefusal) in try self.judgement(chain) }
         self.verdict = verdict
-        switch verdict {
-        case .success: promise.succeed(.certificateVerified)
-        case .failure: promise.succeed(.failed)
-        }
-    }
-
-    private func judge(_ chain: [NIOSSLCertificate]) -> Result<NodeCertificate, PeerRefusal> {
-        do throws(PeerRefusal) {
-            var certificates: [[UInt8]] = []
-            for certificate in chain.prefix(Self.chainLimit) {
-                // Bytes that can't be had are as good as none: the judgement refuses those.
-                certificates.append((try? certificate.toDERBytes()) ?? [])
-            }
-            guard !certificates.isEmpty else { throw .noCertificate }
-            return .success(try self.judgement(certificates))
-        } catch {
-            return .failure(error)
-        }
+        return (try? verdict.get()) != nil
     }
 
     // MARK: Events
@@ -79,9 +57,10 @@ final class PeerAuthentication: ChannelInboundHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         context.fireUserInboundEventTriggered(event)
-        guard case .handshakeCompleted? = event as? TLSUserEvent else { return }
+        guard event is TLSHandshakeCompleted else { return }
         self.deadline?.cancel()
-        switch self.verdict ?? self.verdictWithoutQuestion(context) {
+        // Sessions are never resumed, so there is a verdict unless the peer has sent no certificate.
+        switch self.verdict ?? .failure(.noCertificate) {
         case .success(let certificate):
             context.fireUserInboundEventTriggered(AuthenticatedPeer.node(certificate))
         case .failure(.noCertificate) where self.admitsNewcomers:
@@ -90,22 +69,15 @@ final class PeerAuthentication: ChannelInboundHandler {
         }
     }
 
-    /// The verdict where the TLS handler asked for none: a session was resumed, or the peer has no certificate.
-    private func verdictWithoutQuestion(_ context: ChannelHandlerContext) -> Result<NodeCertificate, PeerRefusal> {
-        // A pipeline without TLS has no certificate either.
-        let certificate = try? context.pipeline.syncOperations.nioSSL_peerCertificate()
-        return self.judge(certificate.map { [$0] } ?? [])
-    }
-
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         // The process at the other end was killed, which the end of the connection says as well.
-        if case NIOSSLError.uncleanShutdown = error { return context.close(promise: nil) }
+        if (error as? TLSError)?.kind == .truncated { return context.close(promise: nil) }
         // What was said of the certificate tells more than that the handshake failed.
         if case .failure(let refusal) = self.verdict {
             self.verdict = nil
             context.fireErrorCaught(refusal)
         } else {
-            context.fireErrorCaught(PeerRefusal(library: error) ?? error)
+            context.fireErrorCaught((error as? TLSError).map { PeerRefusal($0) } ?? error)
         }
     }
 

@@ -1,6 +1,5 @@
 package import CoreTypes
 package import Credentials
-private import NIOSSL
 
 /// Why a connection between nodes isn't used.
 package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
@@ -42,22 +41,13 @@ package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// What an error of the TLS library says about the peer; nil for all others, and for a connection that merely ended.
-    init?(library error: any Error) {
-        switch error {
-        case NIOSSLError.handshakeFailed, is BoringSSLError: self = Self.meaning(of: String(describing: error))
-        default: return nil
-        }
-    }
-
-    /// The library tells its errors apart by the names that BoringSSL gives them, and by nothing else.
-    private static func meaning(of text: String) -> PeerRefusal {
-        let meanings: [(name: String, refusal: PeerRefusal)] = [
-            ("PEER_DID_NOT_RETURN_A_CERTIFICATE", .noCertificate),
-            ("ALERT_CERTIFICATE_", .refusedByPeer), ("ALERT_BAD_CERTIFICATE", .refusedByPeer),
-            ("ALERT_UNKNOWN_CA", .refusedByPeer), ("ALERT_PROTOCOL_VERSION", .notTLS13),
-            ("UNSUPPORTED_PROTOCOL", .notTLS13), ("WRONG_VERSION_NUMBER", .notTLS13), ("HTTP_REQUEST", .notTLS13),
-        ]
-        return meanings.first { text.contains($0.name) }?.refusal ?? .failed(text)
+    init(_ error: TLSError) {
+        self =
+            switch error.kind {
+            case .noCertificate: .noCertificate
+            case .certificateRefusedByPeer: .refusedByPeer
+            case .unsupportedProtocol: .notTLS13
+            case .untrustedCertificate, .truncated, .other: .failed(error.description)
+            }
     }
 }

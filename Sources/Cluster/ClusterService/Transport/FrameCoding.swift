@@ -2,7 +2,6 @@ import ClusterMessages
 import Compression
 import CoreTypes
 import NIOCore
-import SwiftProtobuf
 
 /// Cuts the bytes of a connection into frames: four bytes of length and four of the CRC-32, lowest first, and a
 /// `ClusterMessage`.
@@ -22,7 +21,7 @@ struct FrameDecoder: ByteToMessageDecoder {
         buffer.moveReaderIndex(forwardBy: Frame.headerBytes)
         let bytes = buffer.readBytes(length: Int(length)) ?? []
         guard Frame.checksum(bytes) == checksum else { throw TransportError.damaged }
-        let message = try Weir_Cluster_ClusterMessage(serializedBytes: bytes, options: Frame.decodingOptions)
+        let message = try Weir_Cluster_ClusterMessage(serializedBytes: bytes)
         context.fireChannelRead(self.wrapInboundOut(message))
         return .continue
     }
@@ -42,14 +41,8 @@ enum Frame {
     static let commandBytesLimit = 60 << 20
     static let headerBytes = 8
 
-    static var decodingOptions: BinaryDecodingOptions {
-        var options = BinaryDecodingOptions()
-        options.messageDepthLimit = 16
-        return options
-    }
-
     static func encode(_ message: Weir_Cluster_ClusterMessage, _ allocator: ByteBufferAllocator) throws -> ByteBuffer {
-        let bytes: [UInt8] = try message.serializedBytes()
+        let bytes = message.serializedBytes()
         guard bytes.count <= Self.bytesLimit else { throw TransportError.frameTooLong(bytes: bytes.count) }
         var buffer = allocator.buffer(capacity: Self.headerBytes + bytes.count)
         buffer.writeInteger(UInt32(bytes.count), endianness: .little)

@@ -1,0 +1,188 @@
+internal import NIOCore
+
+/// The event that a channel fires once, after the TLS handshake and before any plaintext.
+struct TLSHandshakeCompleted: Sendable {}
+
+/// Encrypts and decrypts the bytes of a channel.
+///
+/// Writes wait until the handshake is complete. After an error the codec fires a ``TLSError`` and closes the channel.
+final class TLSChannelCodec: ChannelDuplexHandler {
+    typealias InboundIn = ByteBuffer
+    typealias InboundOut = ByteBuffer
+    typealias OutboundIn = ByteBuffer
+    typealias OutboundOut = ByteBuffer
+
+    private enum State { case idle, handshaking, open, closing }
+
+    /// The time that a peer has to accept the last bytes before the socket is closed.
+    static let closeTimeout = TimeAmount.seconds(5)
+
+    private let connection: TLSConnection
+    private let checksServerName: Bool
+    private var state = State.idle
+    private var isInputClosed = false
+    private var isOutputClosed = false
+
+    /// Writes that have not been encrypted.
+    ///
+    /// The writer bounds them, as it does on a channel without TLS.
+    private var pending: [(plaintext: ByteBuffer, promise: EventLoopPromise<Void>?)] = []
+    private var isFlushRequested = false
+
+    init(_ connection: TLSConnection, checksServerName: Bool = false) {
+        self.connection = connection
+        self.checksServerName = checksServerName
+    }
+
+    // MARK: Inbound
+
+    func handlerAdded(context: ChannelHandlerContext) { if context.channel.isActive { self.start(context) } }
+
+    func channelActive(context: ChannelHandlerContext) {
+        context.fireChannelActive()
+        self.start(context)
+    }
+
+    private func start(_ context: ChannelHandlerContext) {
+        guard self.state == .idle else { return }
+        self.state = .handshaking
+        self.process(context)
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.state != .closing, !self.isInputClosed else { return }
+        if self.state == .idle { self.state = .handshaking }
+        self.connection.receive(self.unwrapInboundIn(data))
+        self.process(context)
+    }
+
+    /// Consumes all received ciphertext before it calls other handlers, which may write or close in response.
+    private func process(_ context: ChannelHandlerContext) {
+        let wasHandshaking = self.state == .handshaking
+        var plaintext = ByteBuffer()
+        var hasEnded = false
+        var failure: TLSError?
+        do throws(TLSError) {
+            if wasHandshaking, try self.connection.handshake() {
+                try self.checkServerName(context)
+                self.state = .open
+            }
+            if self.state == .open { hasEnded = try self.connection.decrypt(into: &plaintext) }
+        } catch {
+            failure = error
+        }
+        let isOpen = self.state == .open
+        // OpenSSL must not be used after an error.
+        if failure != nil { self.state = .closing }
+        if let output = self.connection.takeOutput() {
+            context.writeAndFlush(self.wrapOutboundOut(output), promise: nil)
+        }
+        if wasHandshaking, isOpen {
+            context.fireUserInboundEventTriggered(TLSHandshakeCompleted())
+            // A handler that refuses the peer has closed the channel, and nothing may be read from that peer.
+            if self.state == .closing { plaintext.clear() }
+            if self.isFlushRequested { self.flush(context: context) }
+        }
+        if plaintext.readableBytes > 0 { context.fireChannelRead(self.wrapInboundOut(plaintext)) }
+        if let failure { return self.fail(failure, context) }
+        if hasEnded { self.endInput(context) }
+    }
+
+    private func checkServerName(_ context: ChannelHandlerContext) throws(TLSError) {
+        guard self.checksServerName, !self.connection.peerMatches(address: context.remoteAddress?.ipAddress) else {
+            return
+        }
+        throw TLSError(kind: .other, description: "its certificate was issued for another host name or address")
+    }
+
+    private func endInput(_ context: ChannelHandlerContext) {
+        self.isInputClosed = true
+        guard (try? context.channel.syncOptions?.getOption(.allowRemoteHalfClosure)) == true else {
+            return self.close(context: context, mode: .all, promise: nil)
+        }
+        context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
+    }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        if case .inputClosed? = event as? ChannelEvent, exchange(&self.isInputClosed, with: true) { return }
+        context.fireUserInboundEventTriggered(event)
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        let state = exchange(&self.state, with: .closing)
+        self.failPending(ChannelError.ioOnClosedChannel)
+        if state == .handshaking {
+            let text = "the peer closed the connection during the TLS handshake"
+            context.fireErrorCaught(TLSError(kind: .other, description: text))
+        } else if state == .open, !self.isInputClosed {
+            context.fireErrorCaught(TLSError(kind: .truncated, description: "the connection ended unexpectedly"))
+        }
+        context.fireChannelInactive()
+    }
+
+    func handlerRemoved(context: ChannelHandlerContext) { self.failPending(ChannelError.ioOnClosedChannel) }
+
+    // MARK: Outbound
+
+    func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
+        guard self.state != .closing, !self.isOutputClosed else {
+            promise?.fail(ChannelError.ioOnClosedChannel)
+            return
+        }
+        self.pending.append((self.unwrapOutboundIn(data), promise))
+    }
+
+    func flush(context: ChannelHandlerContext) {
+        self.isFlushRequested = self.state != .open
+        guard self.state == .open else { return }
+        let writes = exchange(&self.pending, with: [])
+        for (index, write) in writes.enumerated() {
+            do throws(TLSError) { try self.connection.encrypt(write.plaintext) } catch {
+                self.pending += writes[index...]
+                return self.fail(error, context)
+            }
+        }
+        // One buffer holds the records of all writes, because a write to the channel can call back into this codec.
+        let promises = writes.compactMap(\.promise)
+        for promise in promises.dropFirst() { promises[0].futureResult.cascade(to: promise) }
+        context.writeAndFlush(
+            self.wrapOutboundOut(self.connection.takeOutput() ?? ByteBuffer()),
+            promise: promises.first
+        )
+    }
+
+    func close(context: ChannelHandlerContext, mode: CloseMode, promise: EventLoopPromise<Void>?) {
+        guard mode != .input else { return context.close(mode: mode, promise: promise) }
+        guard self.state != .closing else { return context.channel.closeFuture.cascade(to: promise) }
+        guard self.state == .open else {
+            self.state = .closing
+            self.failPending(ChannelError.ioOnClosedChannel)
+            return context.close(promise: promise)
+        }
+        if mode == .all { self.state = .closing }
+        if !exchange(&self.isOutputClosed, with: true) { self.connection.shutDown() }
+        let alert = self.connection.takeOutput() ?? ByteBuffer()
+        self.failPending(ChannelError.ioOnClosedChannel)
+        let written = context.writeAndFlush(self.wrapOutboundOut(alert)).assumeIsolated()
+        guard mode == .all else { return written.whenComplete { _ in context.close(mode: .output, promise: promise) } }
+        context.channel.closeFuture.cascade(to: promise)
+        let timeout = context.eventLoop.assumeIsolated().scheduleTask(in: Self.closeTimeout) {
+            context.close(promise: nil)
+        }
+        written.whenComplete { _ in
+            timeout.cancel()
+            context.close(promise: nil)
+        }
+    }
+
+    private func fail(_ error: TLSError, _ context: ChannelHandlerContext) {
+        self.state = .closing
+        context.fireErrorCaught(error)
+        self.failPending(error)
+        context.close(promise: nil)
+    }
+
+    private func failPending(_ error: any Error) {
+        for write in exchange(&self.pending, with: []) { write.promise?.fail(error) }
+    }
+}

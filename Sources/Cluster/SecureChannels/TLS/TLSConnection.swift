@@ -1,0 +1,131 @@
+internal import CTLS
+internal import NIOCore
+
+/// The TLS state of one connection.
+///
+/// It converts between plaintext and ciphertext in memory and performs no I/O.
+///
+/// Isolation: the event loop of its channel.
+@safe final class TLSConnection {
+    /// Receives the peer's certificate in DER, followed by the next one in its chain if there is one.
+    typealias Verifier = (_ chain: [[UInt8]]) -> Bool
+
+    /// The buffers that OpenSSL's callbacks use.
+    private final class Transport {
+        var input = ByteBuffer()
+        var output = ByteBuffer()
+        let verifier: Verifier?
+
+        init(verifier: Verifier?) { self.verifier = verifier }
+
+        static func of(_ owner: UnsafeMutableRawPointer) -> Transport {
+            unsafe Unmanaged<Transport>.fromOpaque(owner).takeUnretainedValue()
+        }
+    }
+
+    /// The most plaintext that one record holds (RFC 8446, section 5.1), and more than any cipher adds to it.
+    private static let recordBytesLimit = 16 << 10
+    private static let recordOverheadBytes = 128
+
+    private let pointer: OpaquePointer
+    private let transport: Transport
+    private let serverName: String?
+
+    /// A context that verifies by callback refuses every certificate if there is no `verifier`.
+    init(_ context: TLSContext, serverName: String? = nil, verifier: Verifier? = nil) throws(TLSError) {
+        let transport = Transport(verifier: verifier)
+        guard let pointer = unsafe weir_tls_new(context.pointer, Self.callbacks(for: transport), serverName) else {
+            throw .take()
+        }
+        unsafe self.pointer = pointer
+        self.transport = transport
+        self.serverName = serverName
+    }
+
+    deinit { unsafe weir_tls_free(self.pointer) }
+
+    private static func callbacks(for transport: Transport) -> weir_tls_callbacks {
+        unsafe weir_tls_callbacks(
+            owner: Unmanaged.passUnretained(transport).toOpaque(),
+            read: { owner, bytes, capacity in
+                unsafe Transport.of(owner).input.readWithUnsafeReadableBytes { input in
+                    guard let start = input.baseAddress else { return 0 }
+                    let count = min(capacity, input.count)
+                    unsafe bytes.copyMemory(from: start, byteCount: count)
+                    return count
+                }
+            },
+            write: { owner, bytes, count in
+                unsafe Transport.of(owner).output.writeBytes(UnsafeRawBufferPointer(start: bytes, count: count))
+            },
+            verify: { owner, leaf, leafCount, issuer, issuerCount in
+                var chain = unsafe [Array(UnsafeBufferPointer(start: leaf, count: leafCount))]
+                if issuerCount > 0 {
+                    chain.append(unsafe Array(UnsafeBufferPointer(start: issuer, count: issuerCount)))
+                }
+                return unsafe Transport.of(owner).verifier?(chain) ?? false
+            }
+        )
+    }
+
+    /// Sets the ciphertext that the next calls consume.
+    ///
+    /// OpenSSL keeps an incomplete record itself.
+    func receive(_ ciphertext: ByteBuffer) { self.transport.input = ciphertext }
+
+    /// Takes the ciphertext that is ready for the peer.
+    func takeOutput() -> ByteBuffer? {
+        self.transport.output.readableBytes == 0 ? nil : exchange(&self.transport.output, with: ByteBuffer())
+    }
+
+    /// Advances the handshake, and returns whether it is complete.
+    func handshake() throws(TLSError) -> Bool {
+        switch unsafe weir_tls_handshake(self.pointer) {
+        case .done: return true
+        case .needs_input: return false
+        case .closed, .failed: throw .take()
+        }
+    }
+
+    /// Appends the plaintext of all complete records, and returns whether the peer has sent `close_notify`.
+    func decrypt(into plaintext: inout ByteBuffer) throws(TLSError) -> Bool {
+        // The channel can reuse its receive buffer only if no other reference to it remains.
+        defer { self.transport.input = ByteBuffer() }
+        while true {
+            var status = weir_tls_status.failed
+            // Plaintext is shorter than its ciphertext, so the buffer grows only for a record that began earlier.
+            let capacity =
+                plaintext.writableBytes > 0 ? 1 : self.transport.input.readableBytes + Self.recordOverheadBytes
+            unsafe plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { space in
+                guard let start = space.baseAddress else { return 0 }
+                var count = 0
+                status = unsafe weir_tls_read(self.pointer, start, space.count, &count)
+                return count
+            }
+            switch status {
+            case .done: continue
+            case .needs_input: return false
+            case .closed: return true
+            case .failed: throw .take()
+            }
+        }
+    }
+
+    /// Appends the records for `plaintext` to the output.
+    func encrypt(_ plaintext: ByteBuffer) throws(TLSError) {
+        let count = plaintext.readableBytes
+        guard count > 0 else { return }
+        let recordCount = count / Self.recordBytesLimit + 1
+        self.transport.output.reserveCapacity(minimumWritableBytes: count + recordCount * Self.recordOverheadBytes)
+        let status = unsafe plaintext.withUnsafeReadableBytes { bytes in
+            unsafe bytes.baseAddress.map { unsafe weir_tls_write(self.pointer, $0, count) }
+        }
+        guard status == .done else { throw .take() }
+    }
+
+    /// Appends `close_notify` to the output.
+    func shutDown() { unsafe weir_tls_shut_down(self.pointer) }
+
+    /// Whether the peer's certificate was issued for the server name or for the address.
+    func peerMatches(address: String?) -> Bool { unsafe weir_tls_peer_matches(self.pointer, self.serverName, address) }
+}

@@ -1,0 +1,74 @@
+internal import CTLS
+internal import Credentials
+package import NIOCore
+
+/// The settings and certificates of one side of TLS connections.
+///
+/// It is `Sendable` because OpenSSL lets threads share a context that is no longer modified.
+@safe package final class TLSContext: @unchecked Sendable {
+    enum Version: Int32 {
+        case tls12 = 0x0303
+        case tls13 = 0x0304
+    }
+
+    let pointer: OpaquePointer
+
+    private init(isServer: Bool, from minimum: Version, through maximum: Version) throws(TLSError) {
+        guard let pointer = unsafe weir_tls_context_new(isServer, minimum.rawValue, maximum.rawValue) else {
+            throw .take()
+        }
+        unsafe self.pointer = pointer
+    }
+
+    deinit { unsafe weir_tls_context_free(self.pointer) }
+
+    /// Creates the context of an HTTPS server from two PEM files.
+    ///
+    /// RFC 8996 forbids versions before TLS 1.2.
+    package static func server(chainPath: String, keyPath: String) throws(TLSError) -> TLSContext {
+        let context = try TLSContext(isServer: true, from: .tls12, through: .tls13)
+        guard unsafe weir_tls_context_use_pem_files(context.pointer, chainPath, keyPath) else { throw .take() }
+        return context
+    }
+
+    /// Creates the context of an HTTPS client that trusts the authorities in a PEM file, or those of the system.
+    package static func client(trusting path: String?) throws(TLSError) -> TLSContext {
+        let context = try TLSContext(isServer: false, from: .tls12, through: .tls13)
+        guard unsafe weir_tls_context_trust(context.pointer, path) else { throw .take() }
+        return context
+    }
+
+    /// Creates a context for connections between nodes, on which the verifier of each channel checks the peer.
+    static func node(
+        isServer: Bool,
+        _ credentials: NodeCredentials?,
+        requiresCertificate: Bool = true,
+        version: Version = .tls13
+    ) throws(TLSError) -> TLSContext {
+        let context = try TLSContext(isServer: isServer, from: version, through: version)
+        guard unsafe weir_tls_context_verify_by_callback(context.pointer, requiresCertificate) else { throw .take() }
+        guard let credentials else { return context }
+        // A joining node recognises the cluster by the fingerprint of the authority's certificate.
+        for der in [credentials.certificate.bytes, credentials.authority.bytes] {
+            guard unsafe weir_tls_context_add_certificate(context.pointer, der, der.count) else { throw .take() }
+        }
+        let key = credentials.key.encoded
+        guard unsafe weir_tls_context_use_key(context.pointer, key, key.count) else { throw .take() }
+        return context
+    }
+
+    /// Adds TLS to the end of the pipeline of an accepted HTTPS connection.
+    package func secureServer(_ channel: any Channel) throws {
+        try channel.pipeline.syncOperations.addHandler(TLSChannelCodec(try TLSConnection(self)))
+    }
+
+    /// Adds TLS to the end of the pipeline of an HTTPS client.
+    ///
+    /// The server's certificate must match `host`.
+    package func secureClient(_ channel: any Channel, host: String) throws {
+        // RFC 6066 does not allow an IP address as the server name.
+        let name = (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil
+        let codec = TLSChannelCodec(try TLSConnection(self, serverName: name), checksServerName: true)
+        try channel.pipeline.syncOperations.addHandler(codec)
+    }
+}
