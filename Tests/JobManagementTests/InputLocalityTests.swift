@@ -1,12 +1,14 @@
 import CoreTypes
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct InputLocalityTests {
     private static let nodes = [1, 2, 3].map { ReplicaID(node: $0) }
-    private static let inputs = [FilePatternsTests.input(["/a"]), FilePatternsTests.input(["b", "/c"])]
+    private static let inputs = [
+        FilePatterns(patterns: ["/a"], isRecursive: nil), FilePatterns(patterns: ["b", "/c"], isRecursive: nil),
+    ]
 
     /// For each node why it doesn't see the inputs, beginning with "can't" where it can't read them; nil: it doesn't answer.
     private static func locality(_ reasons: [[String]?]) -> InputLocality {

@@ -1,8 +1,8 @@
 import CoreTypes
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct InputSitesTests {
     private static let nodes = [1, 2, 3].map { ReplicaID(node: $0) }

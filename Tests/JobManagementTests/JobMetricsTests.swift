@@ -3,8 +3,8 @@ import CoreTypes
 import JobsCore
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct JobMetricsTests {
     @Test func `the map and the reduce of a batch job have figures of their own`() {

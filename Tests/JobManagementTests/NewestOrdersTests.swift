@@ -2,8 +2,8 @@ import CoreTypes
 import JobsCore
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct NewestOrdersTests {
     private static func order(

@@ -3,8 +3,8 @@ import CoreTypes
 import JobsCore
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct NodeQuestionTests {
     private static let questions: [NodeQuestion] = {
@@ -13,7 +13,7 @@ import Testing
         var order = StreamSupervisor.CopyOrder(number: 9, node: holders[0], checkpoints: [checkpoint])
         order.spared = [checkpoint]
         order.isForWorker = true
-        let input = FilePatternsTests.input(["/data/*.txt", "/more"], isRecursive: true)
+        let input = FilePatterns(patterns: ["/data/*.txt", "/more"], isRecursive: true)
         let listing = FileListing(input: input, framing: .lines(lengthLimit: 1 << 20), targetBytes: 5)
         return [
             .list("job-7/clicks"), .size("job-7/clicks/lineage"), .read("job-7/a", offset: 1 << 40, count: 1 << 20),

@@ -2,8 +2,8 @@ import ConnectorKit
 import CoreTypes
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct UnitedFilesTests {
     private static let nodes = [1, 2, 3].map { ReplicaID(node: $0) }

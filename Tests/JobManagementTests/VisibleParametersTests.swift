@@ -1,8 +1,8 @@
 import JobsCore
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct VisibleParametersTests {
     @Test func `secrets are named without their values, and what Weir notes is nobody's`() {

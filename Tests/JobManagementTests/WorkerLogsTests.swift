@@ -1,7 +1,7 @@
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 @Suite struct WorkerLogsTests {
     @Test func `each job has its own lines, in their order`() {

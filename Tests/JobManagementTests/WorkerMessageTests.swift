@@ -1,8 +1,8 @@
 import Platform
 import Testing
 
+@testable import JobExecution
 @testable import JobManagement
-@testable import ProgramService
 
 /// What nodes tell each other about worker processes, older nodes too.
 @Suite struct WorkerMessageTests {

@@ -1,7 +1,7 @@
 import ConnectorCatalog
 import FluentSyntax
 import Foundation
-import ProgramService
+import ProgramRuntime
 import Testing
 
 /// The programs that come with Weir.

@@ -133,7 +133,7 @@ package final class ActorSystem: DataFollower {
                 clock: self.clock,
                 entropy: self.entropy,
                 surroundings: self.surroundings,
-                whenFull: { [weak self] in self?.noteFull() }
+                warn: { [weak self] in self?.report($0) }
             )
         }
         self.state.withLock { [transients] state in
@@ -355,6 +355,13 @@ package final class ActorSystem: DataFollower {
     private func release(_ turn: TurnScheduler.Turn, _ outcome: DataOutcome?) {
         self.state.withLock { $0.scheduler.ended(turn, outcome) }
         self.log.show(to: self)
+    }
+
+    private func report(_ warning: JournalWriter.Warning) {
+        guard case .discarded(let count, let reason) = warning else { return self.noteFull() }
+        let text =
+            "the store refused \(count) writes of the transient actors of \(self.program), so they are lost: \(reason)"
+        self.surroundings.tell(ActorStep.Line(kind: .error, text: Array(text.utf8)))
     }
 
     private func noteFull() {

@@ -31,7 +31,7 @@ package final class TransientSystem: Sendable {
     let surroundings: ActorSurroundings
     let board: LaneBoard
     private let lanes: [Lane]
-    private let writer: OrderedWriter
+    private let writer: JournalWriter
     private let clock: any WallClock
     private let timer = SystemMonotonicClock()
     private let threads = Mutex<PinnedThreads?>(nil)
@@ -42,7 +42,7 @@ package final class TransientSystem: Sendable {
     /// Rounds that a thread with other duties runs: enough for a question and what it causes next.
     private static let briefRounds = 4
 
-    /// `whenFull` is called while the log has no room for what actors send.
+    /// `warn` is called if the store is full or refuses what the actors send.
     init(
         _ actors: CompiledActors,
         _ setting: ActorLane.Setting,
@@ -50,7 +50,7 @@ package final class TransientSystem: Sendable {
         clock: any WallClock,
         entropy: any Entropy,
         surroundings: ActorSurroundings,
-        whenFull: @escaping @Sendable () -> Void
+        warn: @escaping @Sendable (JournalWriter.Warning) -> Void
     ) throws(EnvironmentError) {
         let (program, count) = (setting.program, setting.laneCount)
         let board = LaneBoard(
@@ -67,7 +67,12 @@ package final class TransientSystem: Sendable {
             return Lane(actors, own, seed: entropy.next(), log: log, board: board)
         }
         if surroundings.isLate { board.state.withLock { $0.schedule.add(.homes(.unknown)) } }
-        self.writer = try OrderedWriter(log, client: entropy.next(), whenFull: whenFull)
+        self.writer = try JournalWriter(
+            log,
+            journal: ProgramJournal(client: entropy.next()),
+            onRefusal: .skip,
+            warn: warn
+        )
         try self.threads.withLock { threads throws(EnvironmentError) in
             threads = try PinnedThreads(count: count + 1, name: "weir-lane", isPinned: false) { [weak self] thread in
                 if thread < count { self?.work(thread) } else { self?.keepTime() }
@@ -107,7 +112,7 @@ package final class TransientSystem: Sendable {
     /// Nil while something is to be done, now or later; the same twice where nothing was done in between.
     package var rest: UInt64? {
         let mark = self.board.state.withLock { $0.schedule.isIdle ? $0.schedule.roundCount : nil }
-        return self.writer.waitingBytes == 0 ? mark : nil
+        return self.writer.pendingBytes == 0 ? mark : nil
     }
 
     /// Waits for each lane's round to end.
@@ -206,7 +211,7 @@ package final class TransientSystem: Sendable {
 
     private func take(isBrief: Bool, _ state: inout LaneBoard.State) -> Taken? {
         guard !state.isClosed, let round = state.schedule.take(isBrief: isBrief) else { return nil }
-        let bytes = state.schedule.waitingBytes + state.links.waitingBytes + self.writer.waitingBytes
+        let bytes = state.schedule.waitingBytes + state.links.waitingBytes + self.writer.pendingBytes
         return Taken(
             round: round,
             version: state.version ?? 0,
@@ -272,10 +277,10 @@ package final class TransientSystem: Sendable {
         switch effect {
         case .lane(let lane, let batch): state.schedule.add(batch, to: lane)
         case .node(let node, let batch): self.link(.send(batch, to: node), &state)
-        case .write(let operations): self.writer.add(operations)
+        case .write(let operations): self.writer.enqueue(operations)
         case .answer(let question, let answer):
             if state.answers.add(answer, to: question) { return true }
-            self.writer.add(question.operations(giving: answer, in: self.program))
+            self.writer.enqueue(question.operations(giving: answer, in: self.program))
         case .line, .span, .commit, .dueWill: break
         }
         return false

@@ -3,7 +3,7 @@ package import Engine
 
 /// Where the ``DataStore`` keeps what belongs to an actor: its state and its mailbox have one key.
 extension ActorAddress {
-    private static let spacePrefix = "actor:"
+    private static let spacePrefix = KeySpace.actors.rawValue
 
     /// Nil where the names of the program and the type, or the key, are too long.
     package var dataKey: DataKey? {
@@ -13,10 +13,10 @@ extension ActorAddress {
     package static func space(of program: String) -> String { self.spacePrefix + program }
 
     /// Where the names of nodes are that were chosen for actors; the others go where there is room.
-    package static func placeSpace(of program: String) -> String { "place:" + program }
+    package static func placeSpace(of program: String) -> String { KeySpace.actorPlacements.name(of: program) }
 
     /// Where `distribute-state` keeps values.
-    package static func copySpace(of program: String) -> String { "copy:" + program }
+    package static func copySpace(of program: String) -> String { KeySpace.actorCopies.name(of: program) }
 
     /// What it takes for an actor to be there, and to be on a node if one is named.
     package static func operations(of spawn: ActorSpawn) -> [DataTransaction.Operation]? {
@@ -49,7 +49,7 @@ extension ActorAddress {
 }
 
 extension ActorQuestion {
-    package static let space = "answer"
+    package static let space = KeySpace.replies.rawValue
 
     /// For so long an answer is kept that nobody takes: a day.
     static let answerMilliseconds: Int64 = 86_400_000

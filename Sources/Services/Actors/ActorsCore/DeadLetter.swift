@@ -13,7 +13,7 @@ package struct DeadLetter: Hashable, Sendable {
     package let reason: String
 
     private static let milliseconds: Int64 = 14 * 86_400_000
-    private static let spacePrefix = "dead:"
+    private static let spacePrefix = KeySpace.deadLetters.rawValue
     private static let reasonBytesLimit = 2_000
 
     init(of actor: ActorAddress, _ letter: [UInt8], _ reason: String) {

@@ -69,7 +69,7 @@ package struct RestartHistory: Hashable, Sendable {
         return true
     }
 
-    private static let spacePrefix = "super:"
+    private static let spacePrefix = KeySpace.supervisors.rawValue
 
     package static func isKept(in space: String) -> Bool { space.hasPrefix(self.spacePrefix) }
 

@@ -49,13 +49,13 @@ package struct ProgramJournal: Sendable {
 
     /// The head of a program that isn't a job ends a day after its last transaction; answers are waited for a shorter time.
     private static let clientMilliseconds: Int64 = 86_400_000
-    private static let spacePrefix = "journal-"
+    private static let spacePrefix = KeySpace.journal.rawValue
 
     /// `epoch`: Greater for each later run.
     package init(job: UInt64, epoch: UInt64) { self.init(DataKey(Self.space(of: job), []), isOfJob: true, epoch) }
 
     /// For a program that nobody runs again; `client` is drawn.
-    package init(client: UInt64) { self.init(DataKey("client", "\(client)".utf8), isOfJob: false, 0) }
+    package init(client: UInt64) { self.init(DataKey(KeySpace.clients.rawValue, "\(client)".utf8), isOfJob: false, 0) }
 
     private init(_ key: DataKey?, isOfJob: Bool, _ epoch: UInt64) {
         guard let key else { preconditionFailure("a number is short enough for a key") }

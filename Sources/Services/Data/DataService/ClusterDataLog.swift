@@ -1,6 +1,6 @@
 internal import ClusterCore
 package import ClusterService
-package import CoreTypes
+internal import CoreTypes
 package import DataCore
 internal import Synchronization
 
@@ -10,7 +10,6 @@ internal import Synchronization
 package final class ClusterDataLog: DataLog, NodeService {
     private struct State {
         var followers: [any DataFollower] = []
-        weak var neighbour: (any DataNeighbour)?
         var time = LedTime()
 
         /// Whether this node has lost touch with whoever leads.
@@ -47,7 +46,7 @@ package final class ClusterDataLog: DataLog, NodeService {
     /// The node must have been started.
     package init(_ node: ClusterNode) {
         self.node = node
-        node.post { $0.attach(self, as: .data) }
+        node.post { $0.attach(self, observing: .data, receiving: nil) }
     }
 
     // MARK: Data log
@@ -154,20 +153,10 @@ package final class ClusterDataLog: DataLog, NodeService {
         }
     }
 
-    // MARK: Neighbours
+    // MARK: Requests to all nodes
 
     /// For a node's answer: it may look at a million actors first.
     private static let answerMilliseconds: Int64 = 5_000
-
-    /// From now on it hears what other nodes say, as long as somebody else keeps it.
-    package func attach(_ neighbour: any DataNeighbour) { self.state.withLock { $0.neighbour = neighbour } }
-
-    /// Says something to the neighbour of another node; it can be lost.
-    package func tell(_ message: [UInt8], to number: UInt32) {
-        self.node.post { node in
-            if let id = node.directory.nodes[number]?.id { node.tell(message, to: id, of: .data) }
-        }
-    }
 
     package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         // tidy:allow bridges to the event loop
@@ -178,15 +167,6 @@ package final class ClusterDataLog: DataLog, NodeService {
             let answers = await node.ask(question, of: present, .data, milliseconds: Self.answerMilliseconds)
             give(.success(present.compactMap { answers[$0] }))
         }
-    }
-
-    package func received(_ message: [UInt8], from node: ReplicaID) {
-        self.state.withLock { $0.neighbour }?.received(message, from: node.node)
-    }
-
-    package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
-        guard let neighbour = self.state.withLock({ $0.neighbour }) else { return answer([]) }
-        neighbour.asked(question, answer: answer)
     }
 
     // MARK: Node service

@@ -57,16 +57,6 @@ package protocol DataFollower: AnyObject, Sendable {
     func changed(_ store: DataStore, _ places: DataPlaces)
 }
 
-/// Whoever keeps something in the memory of nodes beside their data, and talks to itself on other nodes: actors.
-///
-/// Called on the node's event loop, and returns at once.
-package protocol DataNeighbour: AnyObject, Sendable {
-    func received(_ message: [UInt8], from node: UInt32)
-
-    /// `answer` may be called later, on any thread.
-    func asked(_ question: [UInt8], answer: @escaping @Sendable ([UInt8]) -> Void)
-}
-
 /// For threads that may wait.
 extension DataLog {
     /// From one look to the next where nobody says that something has changed.

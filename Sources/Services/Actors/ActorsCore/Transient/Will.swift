@@ -32,7 +32,7 @@ package struct Will: Hashable, Sendable {
     /// Of one look.
     private static let executedLimit = 1_000
 
-    package static func space(of program: String) -> String { "will:" + program }
+    package static func space(of program: String) -> String { KeySpace.failureNotices.name(of: program) }
 
     static func key(of question: ActorQuestion, in program: String) -> DataKey? {
         DataKey(self.space(of: program), question.answerKey.key)

@@ -1,7 +1,7 @@
-internal import ProgramService
 internal import ConnectorKit
 internal import CoreTypes
 internal import Environment
+internal import JobExecution
 package import JobsCore
 internal import WireFormat
 internal import WorkerService

@@ -1,6 +1,6 @@
-internal import ProgramService
 internal import ConnectorKit
 internal import CoreTypes
+internal import JobExecution
 internal import Platform
 internal import WorkerService
 

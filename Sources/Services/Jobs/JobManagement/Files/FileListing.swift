@@ -1,5 +1,5 @@
 internal import ConnectorKit
-internal import ProgramService
+internal import JobExecution
 internal import WireFormat
 
 /// How the files of an input are cut into splits.

@@ -1,5 +1,5 @@
-internal import ProgramService
 package import CoreTypes
+internal import JobExecution
 internal import WireFormat
 
 /// What a node sees of an input.

@@ -1,7 +1,7 @@
-package import ProgramService
 package import ClusterService
 internal import ConnectorKit
 package import CoreTypes
+package import JobExecution
 package import JobsCore
 internal import Platform
 internal import Synchronization
@@ -219,13 +219,4 @@ package struct FileSurvey: Sendable {
 /// Why a node doesn't see an input.
 struct FileBlindness: Error, Hashable {
     let reason: String
-}
-
-/// What a program reads and writes, as far as that is known before it runs.
-struct ProgramFiles {
-    /// What its jobs read and none of them writes; each pattern for itself, as they may lie on different nodes.
-    var inputs: [FilePatterns] = []
-
-    /// The directories that its jobs write.
-    var outputs: [String] = []
 }

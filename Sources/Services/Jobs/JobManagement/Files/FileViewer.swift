@@ -1,6 +1,6 @@
-internal import ProgramService
 internal import ConnectorKit
 internal import Environment
+internal import JobExecution
 internal import Platform
 internal import Storage
 internal import Synchronization

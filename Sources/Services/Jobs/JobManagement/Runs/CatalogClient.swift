@@ -1,15 +1,26 @@
-internal import ClusterService
+package import ClusterService
 internal import CoreTypes
 internal import JobsCore
 internal import Platform
 
 /// Changes what the ``JobCatalog`` says of one job, for threads that may wait.
-struct CatalogClient {
+package struct CatalogClient {
     let node: ClusterNode
     let job: UInt64
 
     /// Each takes as long as a call may wait for a leader.
     private static let tries = 3
+
+    package init(node: ClusterNode, job: UInt64) {
+        self.node = node
+        self.job = job
+    }
+
+    /// Whether the job has ended; nil if the catalog cannot be read or does not have the job.
+    package var hasEnded: Bool? { self.read()?.state.isTerminal }
+
+    /// Requests cancellation once, without a retry.
+    package func cancel() { _ = self.command(.cancel(self.job)) { false } }
 
     /// Has a command applied; `isWanted` is asked before it is tried again.
     ///

@@ -1,7 +1,5 @@
-package import ProgramService
 package import ClusterService
 package import CoreTypes
-package import DataService
 internal import Environment
 internal import JobsCore
 internal import Platform
@@ -39,10 +37,9 @@ package final class JobManager: NodeService {
     }
 
     private let node: ClusterNode
-    private let data: any DataLog
-    private let runtime: ProgramRuntime
+    private let runner: any ProgramRunner
     private let workers: ClusterWorkers
-    private let actors: ActorHosts
+    private let openJobsChanged: @Sendable (Set<UInt64>) -> Void
     private let places: RunPlaces
     private let questions: JobQuestions
     private let traces: NodeTraces
@@ -54,40 +51,35 @@ package final class JobManager: NodeService {
 
     /// Starts the thread that begins and cancels runs; the node must have been started.
     ///
-    /// `data` are the exact data of the cluster, `traces` is what it has of traces; `echo` also gets what actors print here.
+    /// `openJobsChanged` receives the jobs that have not ended, on the event loop, after every change of the catalog.
     package init(
         node: ClusterNode,
-        data: ClusterDataLog,
         id: ReplicaID,
-        host: String,
-        runtime: ProgramRuntime,
-        traces: NodeTraces = NodeTraces(entropy: SystemEntropy()),
-        echo: (@Sendable (String) -> Void)? = nil
+        runner: any ProgramRunner,
+        logs: WorkerLogs,
+        traces: NodeTraces,
+        openJobsChanged: @escaping @Sendable (Set<UInt64>) -> Void
     ) throws(ClusterError) {
-        traces.recorder.settle(at: "node \(id)")
         self.traces = traces
         self.node = node
-        self.data = data
-        self.runtime = runtime
+        self.openJobsChanged = openJobsChanged
+        self.runner = runner
         PrintedOutput.removeUnfinished(in: node.configuration.directory)
         do {
             let keeper = try StateKeeper(node: node, id: id)
-            self.workers = ClusterWorkers(node: node, id: id, host: host, stateDirectory: keeper.directory)
-            self.actors = try ActorHosts(
-                data: data,
-                runtime: runtime,
-                logs: self.workers.logs,
-                recorder: traces.recorder,
-                directory: node.configuration.directory,
-                echo: echo,
-                note: { node.note($0) }
+            self.workers = ClusterWorkers(
+                node: node,
+                id: id,
+                host: node.configuration.listen.host,
+                stateDirectory: keeper.directory,
+                logs: logs
             )
             self.places = RunPlaces(node: node, workers: self.workers)
             self.questions = JobQuestions(
                 workers: self.workers,
                 keeper: keeper,
                 savepoints: try SavepointCopier(node: node),
-                files: try FileViewer(runtime.connectors([:])),
+                files: try FileViewer(runner.connectors(for: [:])),
                 traces: traces,
                 histories: self.histories,
                 slotCount: node.configuration.slotCount
@@ -113,7 +105,6 @@ package final class JobManager: NodeService {
         self.wakeup.signal()
         self.thread.withLock { $0 = nil }
         self.handOver(runs.compactMapValues(\.epoch))
-        self.actors.close()
         self.workers.endAll()
         self.questions.close()
     }
@@ -205,7 +196,7 @@ package final class JobManager: NodeService {
         }
         if isDue { self.workers.askForSlots { self.wakeup.signal() } }
         for job in unknown {
-            let content = self.runtime.content(of: job.program)
+            let content = self.runner.content(of: job.program)
             self.state.withLock { $0.scheduler.note(content, of: job.id) }
         }
     }
@@ -223,18 +214,11 @@ package final class JobManager: NodeService {
     }
 
     private func begin(_ job: JobCatalog.Job) {
-        let isStream = self.runtime.definesStream(job.program)
+        let isStream = self.runner.definesStream(job.program)
         let run: any ManagedRun =
             isStream
-            ? StreamProgramRun(job, node: self.node, runtime: self.runtime, workers: self.workers, traces: self.traces)
-            : ProgramRun(
-                job,
-                node: self.node,
-                data: self.data,
-                runtime: self.runtime,
-                workers: self.workers,
-                traces: self.traces
-            )
+            ? StreamProgramRun(job, node: self.node, runner: self.runner, workers: self.workers, traces: self.traces)
+            : ProgramRun(job, node: self.node, runner: self.runner, workers: self.workers, traces: self.traces)
         do {
             let thread = try WorkThread(name: isStream ? "weir-stream" : "weir-program")
             self.state.withLock { state in
@@ -274,7 +258,7 @@ package final class JobManager: NodeService {
         guard let catalog = group.state as? JobCatalog else { return }
         let ownership = JobOwnership(of: self.workers.id, isLeader: group.isLeader, managers: group.voters)
         self.state.withLock { $0.scheduler.follow(catalog, ownership) }
-        self.actors.follow(Set(catalog.jobs.lazy.filter { !$0.state.isTerminal }.map(\.id)))
+        self.openJobsChanged(Set(catalog.jobs.lazy.filter { !$0.state.isTerminal }.map(\.id)))
         self.wakeup.signal()
     }
 
@@ -300,7 +284,6 @@ package final class JobManager: NodeService {
             (state.scheduler.ledCatalog?.jobs ?? [], state.runs.sorted { $0.key < $1.key })
         }
         metrics.add(jobs, runs.map { ($0.key, $0.value.progress) })
-        self.actors.count(into: &metrics)
         metrics.add("workers", "Worker processes that run here.", .gauge, [("", self.workers.runningCount)])
     }
 

@@ -100,17 +100,6 @@ extension NodeMetrics {
         ]
     }
 
-    static func labels(_ pairs: [(name: String, value: String)]) -> String {
-        pairs.map { "\($0.name)=\"\(self.escaped($0.value))\"" }.joined(separator: ",")
-    }
-
-    private static func escaped(_ text: String) -> String {
-        text.reduce(into: "") { result, character in
-            if character == "\\" || character == "\"" { result.append("\\") }
-            result.append(character.isNewline ? " " : character)
-        }
-    }
-
     private typealias Count = (name: String, path: KeyPath<StreamStatus, Int64?>, kind: Kind, help: String)
 
     private static var countsOfStreams: [Count] {

@@ -1,15 +1,12 @@
 internal import ClusterService
 internal import ConnectorKit
 internal import CoreTypes
-internal import DataCore
-internal import DataService
 internal import Environment
 internal import FluentSyntax
 internal import JobExecution
 internal import JobPlan
 internal import JobsCore
 internal import Platform
-internal import ProgramService
 internal import SecureChannels
 internal import Synchronization
 internal import Telemetry
@@ -51,7 +48,7 @@ final class ProgramRun: ManagedRun {
     }
 
     private struct State {
-        var program: LocalProgram?
+        var program: (any RunnableProgram)?
         var report: ProgramReport?
         var end: End?
         var epoch: UInt64?
@@ -67,8 +64,7 @@ final class ProgramRun: ManagedRun {
     private let before: [ReplicaID]
     private let inputSites: InputSites
     private let catalog: CatalogClient
-    private let data: any DataLog
-    private let runtime: ProgramRuntime
+    private let runner: any ProgramRunner
     private let workers: ClusterWorkers
     private let traces: NodeTraces
     private let state = Mutex(State())
@@ -78,17 +74,15 @@ final class ProgramRun: ManagedRun {
     init(
         _ job: JobCatalog.Job,
         node: ClusterNode,
-        data: any DataLog,
-        runtime: ProgramRuntime,
+        runner: any ProgramRunner,
         workers: ClusterWorkers,
         traces: NodeTraces
     ) {
-        self.data = data
         self.before = job.workers
         self.inputSites = InputSites(known: job.sites)
         self.job = job.withoutNodes
         self.catalog = CatalogClient(node: node, job: job.id)
-        self.runtime = runtime
+        self.runner = runner
         self.workers = workers
         self.traces = traces
     }
@@ -143,7 +137,7 @@ final class ProgramRun: ManagedRun {
     private func run(_ epoch: UInt64, under span: OpenSpan) -> String? {
         var report = self.makeReport()
         let source = SourceFile(name: self.job.program.name, bytes: self.job.program.source)
-        guard let program = Frontend.check(source, connectors: self.runtime.checking).program else {
+        guard let program = self.runner.check(source) else {
             return self.end(
                 epoch,
                 .failed,
@@ -151,25 +145,24 @@ final class ProgramRun: ManagedRun {
                 "the program doesn't check on this node: run the same weir everywhere"
             )
         }
-        let parameters = self.job.program.runParameters
         self.waitForInput()
-        var options: RunOptions
+        var attempt: ProgramAttempt
         do {
-            options = try self.options(parameters, epoch)
-            options.trace = SpanParent(span.traceContext, recorder: self.traces.recorder)
+            attempt = try self.makeAttempt(epoch)
+            attempt.trace = SpanParent(span.traceContext, recorder: self.traces.recorder)
         } catch {
             return self.end(epoch, .failed, report, "\(error)")
         }
         var patience = TakeoverPatience(isTakenOver: self.job.runCount > 0)
         while true {
             // As the log has it now: another run may have been allowed to write until this one began.
-            options.ownOutputs = Set(self.catalog.read()?.outputs ?? [])
+            attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? [])
             let startedAt = self.clock.now
-            let outcome = self.run(program, options, report)
+            let outcome = self.run(program, attempt, report)
             guard self.state.withLock({ $0.end != .abandoned }) else { return "another node goes on with it" }
             let (state, failure) = outcome.ending(of: source)
             guard state == .failed, patience.failed(after: self.clock.now - startedAt), self.pause() else {
-                defer { if program.keepsData { self.removeJournals() } }
+                defer { self.runner.cleanUp(after: program, job: self.job.id) }
                 return self.end(epoch, JobCatalog.Job.State(state), report, failure)
             }
             // Of several lines the first says it.
@@ -205,13 +198,14 @@ final class ProgramRun: ManagedRun {
         }
     }
 
-    private func run(_ program: Program, _ options: RunOptions, _ report: ProgramReport) -> RunOutcome {
+    private func run(_ program: Program, _ attempt: ProgramAttempt, _ report: ProgramReport) -> RunOutcome {
         let directory = self.catalog.node.configuration.directory
         PrintedOutput.removeOldest(in: directory)
-        let local = LocalProgram(
+        let connectors = self.runner.connectors(for: self.job.program.runParameters)
+        let local = self.runner.prepare(
             program,
-            connectors: PrintedOutput(self.runtime.connectors(options.parameters), of: self.job.id, in: directory),
-            options: options,
+            attempt,
+            connectors: PrintedOutput(connectors, of: self.job.id, in: directory),
             observer: report
         )
         let wasEnded = self.state.withLock { state in
@@ -223,36 +217,14 @@ final class ProgramRun: ManagedRun {
         return local.run()
     }
 
-    private func makeActors(on node: ClusterNode, _ epoch: UInt64) -> ClusterActors {
-        let replace: @Sendable (UInt64) -> Void = { job in
-            _ = CatalogClient(node: node, job: job).command(.cancel(job)) { false }
-        }
-        return ClusterActors(
-            job: self.job.id,
-            epoch: epoch,
-            endsWhenIdle: self.job.program.showsValues,
-            // What isn't known is left alone.
-            isOpen: { CatalogClient(node: node, job: $0).read()?.state.isTerminal == false },
-            replace: self.job.program.replacesRunning ? replace : nil
-        )
-    }
-
-    private func options(_ parameters: [String: String], _ epoch: UInt64) throws(PeerRefusal) -> RunOptions {
-        var options = RunOptions()
-        options.parameters = parameters
-        options.showsValues = self.job.program.showsValues
-        let node = self.catalog.node
-        options.actors = .cluster(self.makeActors(on: node, epoch))
-        options.only = SubmittedJob(self.job.program.job, optionValues: self.job.program.optionValues)
-        options.access = NodeAccess(node: self.catalog.node)
-        options.data = self.data
-        options.settings = self.job.program.settings
+    private func makeAttempt(_ epoch: UInt64) throws(PeerRefusal) -> ProgramAttempt {
+        let parameters = self.job.program.runParameters
         let survey = FileSurvey(self.catalog.node) { [workers] node in
             self.state.withLock { $0.end == nil }
                 && (node == workers.id || workers.nodes.contains { $0.id == node })
         }
         var needs = NodeNeeds(labels: self.job.program.labels)
-        let files = self.runtime.files(of: self.job.program) { self.state.withLock { $0.end == nil } }
+        let files = self.runner.files(of: self.job.program) { self.state.withLock { $0.end == nil } }
         let locality = survey.locality(
             of: files.inputs,
             among: self.workers.nodes.meeting(needs).map(\.id)
@@ -264,8 +236,7 @@ final class ProgramRun: ManagedRun {
         let workerCount = self.workers.count(wanted: wanted, on: needs)
         needs.seeing = nil
         self.state.withLock { $0.workerCount = workerCount }
-        options.settings.workerCount = workerCount
-        options.cluster = ClusterRunOptions(
+        var cluster = ClusterRunOptions(
             launcher: self.makeWorkers(on: needs, count: workerCount, readerCount: workerCount),
             host: self.workers.host,
             machineCount: min(nodes.machineCount, workerCount),
@@ -274,14 +245,14 @@ final class ProgramRun: ManagedRun {
             mayCommit: { self.command(.commit(self.job.id, epoch: epoch, outputs: $0)) != nil },
             keepsOutput: { self.state.withLock { $0.end == .abandoned } }
         )
-        options.cluster?.place = "node \(self.workers.id)"
-        options.cluster?.files = { [needs, parameters] call, source, outputs, readerCount in
+        cluster.place = "node \(self.workers.id)"
+        cluster.files = { [needs, parameters] call, source, outputs, readerCount in
             guard let input = FilePatterns(call) else { return nil }
             let workers = self.makeWorkers(on: needs, count: workerCount, readerCount: readerCount)
             let source = ClusterFiles(
                 input,
                 source,
-                self.runtime.connectors(parameters),
+                self.runner.connectors(for: parameters),
                 for: workers,
                 survey: survey,
                 sites: self.inputSites,
@@ -289,8 +260,14 @@ final class ProgramRun: ManagedRun {
             )
             return LocatedInput(source: source, launcher: workers, places: { workers.places(of: $0) })
         }
-        options.cluster?.restartLimit = self.job.program.restart.limit.map { Int($0) }
-        return options
+        cluster.restartLimit = self.job.program.restart.limit.map { Int($0) }
+        return ProgramAttempt(
+            job: self.job.id,
+            epoch: epoch,
+            submission: self.job.program,
+            workerCount: workerCount,
+            cluster: cluster
+        )
     }
 
     private func makeWorkers(on needs: NodeNeeds, count: Int, readerCount: Int) -> JobWorkers {
@@ -316,19 +293,6 @@ final class ProgramRun: ManagedRun {
         let detail = report.text(failure: failure, limit: JobCatalog.detailBytesLimit)
         _ = self.command(.end(self.job.id, epoch: epoch, state, detail: detail))
         return failure
-    }
-
-    /// Removes those of all jobs that have ended: a node may have died between the end of its job and this.
-    private func removeJournals() {
-        let others = self.data.look { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
-        for job in Set(others + [self.job.id])
-        where CatalogClient(node: self.catalog.node, job: job).read()?.state.isTerminal == true {
-            let all = DataTransaction.Operation.clear(
-                space: ProgramJournal.space(of: job),
-                buckets: 0..<DataKey.bucketCount
-            )
-            self.data.commit([DataRequest(DataTransaction(operations: [all])) { _ in }])
-        }
     }
 
     private func command(_ command: JobCommand) -> UInt64? {

@@ -1,9 +1,8 @@
-internal import ProgramService
 internal import ClusterService
 internal import CoreTypes
 internal import Environment
-internal import JobsCore
 internal import JobExecution
+internal import JobsCore
 internal import Platform
 internal import Synchronization
 internal import Telemetry
@@ -49,7 +48,7 @@ final class StreamProgramRun: ManagedRun {
     private let job: JobCatalog.Job
     private let node: ClusterNode
     private let catalog: CatalogClient
-    private let runtime: ProgramRuntime
+    private let runner: any ProgramRunner
     private let workers: ClusterWorkers
     private let traces: NodeTraces
     private let clock = SystemMonotonicClock()
@@ -69,11 +68,11 @@ final class StreamProgramRun: ManagedRun {
     init(
         _ job: JobCatalog.Job,
         node: ClusterNode,
-        runtime: ProgramRuntime,
+        runner: any ProgramRunner,
         workers: ClusterWorkers,
         traces: NodeTraces
     ) {
-        self.runtime = runtime
+        self.runner = runner
         self.job = job.withoutNodes
         self.node = node
         self.catalog = CatalogClient(node: node, job: job.id)
@@ -157,7 +156,7 @@ final class StreamProgramRun: ManagedRun {
                 isNew: self.job.runCount == 0,
                 configuration: Self.supervision(self.program.restart)
             ),
-            inputs: self.runtime.files(of: job.program) { self.state.withLock { !$0.isAbandoned } }.inputs,
+            inputs: self.runner.files(of: job.program) { self.state.withLock { !$0.isAbandoned } }.inputs,
             spans: StreamRunSpans(self.traces.recorder.begin(run: job, epoch: epoch))
         )
         while !life.isOver, isWanted() {

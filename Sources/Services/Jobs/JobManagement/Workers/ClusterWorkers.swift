@@ -68,14 +68,15 @@ final class ClusterWorkers: Sendable {
 
     /// Where workers find the managers of this node.
     let host: String
-    let logs = WorkerLogs()
+    let logs: WorkerLogs
     let placements = StreamPlacements()
     private let state: Mutex<State>
 
     /// Rings when a worker has ended.
     private let wakeup = Wakeup()
 
-    init(node: ClusterNode, id: ReplicaID, host: String, stateDirectory: String) {
+    init(node: ClusterNode, id: ReplicaID, host: String, stateDirectory: String, logs: WorkerLogs) {
+        self.logs = logs
         self.stateDirectory = stateDirectory
         self.node = node
         self.id = id

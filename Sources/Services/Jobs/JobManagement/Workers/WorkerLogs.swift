@@ -4,7 +4,7 @@ internal import Synchronization
 /// The newest of what the worker processes of this node said, for each job, since the node was started.
 ///
 /// Isolation: any thread.
-final class WorkerLogs: Sendable {
+package final class WorkerLogs: Sendable {
     private struct State {
         var texts: [UInt64: [UInt8]] = [:]
 
@@ -20,6 +20,8 @@ final class WorkerLogs: Sendable {
     /// Of others only the log of the node still has something.
     static let jobsLimit = 64
 
+    package init() {}
+
     /// Adds what workers of a job said, and hands it on to the log of this node.
     func append(_ bytes: [UInt8], of job: UInt64) {
         ProcessOutput.writeErrors(bytes)
@@ -30,7 +32,7 @@ final class WorkerLogs: Sendable {
     func note(_ line: String, of job: UInt64) { self.note(Array("[\(line)]\n".utf8), of: job) }
 
     /// Adds whole lines.
-    func note(_ bytes: [UInt8], of job: UInt64) {
+    package func note(_ bytes: [UInt8], of job: UInt64) {
         self.state.withLock { state in
             if let place = state.jobs.firstIndex(of: job) { state.jobs.remove(at: place) }
             state.jobs.append(job)

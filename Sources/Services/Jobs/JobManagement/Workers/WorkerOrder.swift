@@ -3,7 +3,6 @@ internal import ClusterService
 internal import CoreTypes
 internal import JobsCore
 internal import Platform
-internal import SwiftProtobuf
 
 /// What the manager of a job wants of a node: a worker process to start, or to end.
 struct WorkerOrder: Hashable, Sendable {
@@ -58,7 +57,7 @@ enum WorkerMessage: Hashable, Sendable {
             message.workerNews = .with { ($0.number, $0.isRunning, $0.end) = (number, end == nil, end?.text ?? "") }
         }
         // Only messages with required fields can fail.
-        return (try? message.serializedBytes()) ?? []
+        return message.serializedBytes()
     }
 }
 

@@ -1,0 +1,136 @@
+internal import ActorService
+package import ClusterCore
+package import ClusterService
+package import CoreTypes
+internal import DataCore
+package import DataService
+internal import Engine
+internal import Environment
+internal import JobManagement
+internal import JobsCore
+package import ProgramRuntime
+internal import RaftKV
+internal import Synchronization
+package import Telemetry
+
+/// A node and its services, in `weir node` and in a program that joins a cluster.
+///
+/// ## Order of calls
+/// Start ``node``, then call ``start(as:)``. Call ``stop()`` before the node is stopped.
+package final class HostedServices: Sendable {
+    /// One service in the list.
+    private struct Entry: Sendable {
+        /// The kind of its Raft groups; nil if it has none.
+        let kind: ServiceKind?
+
+        /// Starts its part on this node, which may use the services that were started earlier.
+        ///
+        /// It returns nil if the service is only a state machine.
+        let start: @Sendable (HostedServices, ReplicaID) throws -> (any NodeService)?
+    }
+
+    /// Every service of a node.
+    ///
+    /// They start in this order and stop in the reverse order.
+    private static let entries: [Entry] = [
+        Entry(kind: .raftKV) { _, _ in nil },
+        Entry(kind: .data) { host, _ in host.data },
+        Entry(kind: nil) { host, _ in try host.startActors() },
+        Entry(kind: .jobs) { host, id in try host.startJobs(as: id) },
+    ]
+
+    package static var kinds: [ServiceKind] { self.entries.compactMap(\.kind) }
+
+    package let node: ClusterNode
+
+    /// It exists before the node starts, because the HTTP server is created with it.
+    package let data: ClusterDataLog
+    private let runtime: RuntimeConfiguration
+    private let traces: NodeTraces
+    private let echo: (@Sendable (String) -> Void)?
+    private let logs = WorkerLogs()
+    private let running = Mutex<[any NodeService]>([])
+
+    /// `log` receives the node's own messages, and `echo` a copy of what actors print on this node.
+    package init(
+        configuration: ClusterConfiguration,
+        runtime: RuntimeConfiguration,
+        traces: NodeTraces,
+        log: @escaping @Sendable (String) -> Void,
+        echo: (@Sendable (String) -> Void)? = nil
+    ) {
+        self.node = ClusterNode(configuration: configuration, services: Self.kinds, log: log)
+        self.data = ClusterDataLog(self.node)
+        self.runtime = runtime
+        self.traces = traces
+        self.echo = echo
+    }
+
+    /// Starts every service.
+    ///
+    /// If one fails, those that have started are stopped again.
+    package func start(as id: ReplicaID) throws(ClusterError) {
+        self.traces.recorder.settle(at: "node \(id)")
+        do {
+            for entry in Self.entries {
+                if let service = try entry.start(self, id) { self.running.withLock { $0.append(service) } }
+            }
+        } catch {
+            self.stop()
+            throw error as? ClusterError ?? .node("\(error)")
+        }
+    }
+
+    /// Stops every service.
+    ///
+    /// A second caller waits until the first has finished.
+    package func stop() {
+        self.running.withLock { running in
+            while let service = running.popLast() { service.stop() }
+        }
+    }
+
+    private func service<Service: NodeService>(_ type: Service.Type) -> Service? {
+        self.running.withLock { $0.compactMap { $0 as? Service }.first }
+    }
+
+    private func startActors() throws -> ActorNodeService {
+        try ActorNodeService(
+            node: self.node,
+            data: self.data,
+            recorder: self.traces.recorder,
+            compile: { [checking = self.runtime.checking] in
+                try $0.compiled(checking: checking, timeZones: ProgramTimeZones.load)
+            },
+            output: { [logs = self.logs, echo = self.echo] line, job in
+                logs.append(line, of: job)
+                echo?(String(decoding: line.text, as: UTF8.self))
+            }
+        )
+    }
+
+    private func startJobs(as id: ReplicaID) throws -> JobManager {
+        let actors = self.service(ActorNodeService.self)
+        return try JobManager(
+            node: self.node,
+            id: id,
+            runner: NodeProgramRunner(node: self.node, data: self.data, runtime: self.runtime),
+            logs: self.logs,
+            traces: self.traces,
+            openJobsChanged: { actors?.follow($0) }
+        )
+    }
+}
+
+extension WorkerLogs {
+    fileprivate func append(_ line: ActorStep.Line, of job: UInt64) {
+        let level: [UInt8] =
+            switch line.kind {
+            case .printed: []
+            case .info: Array("info: ".utf8)
+            case .warning: Array("warning: ".utf8)
+            case .error: Array("error: ".utf8)
+            }
+        self.note(level + line.text + [UInt8(ascii: "\n")], of: job)
+    }
+}

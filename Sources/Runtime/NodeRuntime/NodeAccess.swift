@@ -1,0 +1,88 @@
+internal import ClusterCore
+internal import ClusterService
+internal import FoundationEssentials
+internal import JobExecution
+internal import JobManagement
+internal import JobsCore
+internal import Platform
+internal import ProgramRuntime
+internal import RaftKV
+internal import Synchronization
+
+/// A cluster through a node of this process.
+struct NodeAccess: ClusterAccess {
+    let node: ClusterNode
+
+    func status() throws(ClusterError) -> NodeStatus { AwaitedValue { await self.node.status }.take() }
+
+    func makeGroup(_ name: String, times: GroupTimes?) throws(ClusterError) {
+        try self.await { () async throws(ClusterError) in
+            try await self.node.makeGroup(name, of: .raftKV, times: times)
+        }
+    }
+
+    /// What something asynchronous comes to, for the program's thread, which may wait.
+    private func `await`<Value: Sendable>(
+        _ body: @escaping @Sendable () async throws(ClusterError) -> Value
+    ) throws(ClusterError) -> Value {
+        let result = AwaitedValue { () async -> Result<Value, ClusterError> in
+            do throws(ClusterError) {
+                return .success(try await body())
+            } catch {
+                return .failure(error)
+            }
+        }
+        return try result.take().get()
+    }
+
+    func item(of key: [UInt8], in group: String, isStale: Bool) throws(ClusterError) -> KeyValueStore.Item? {
+        let query = KeyValueQuery.value(of: key).encoded
+        if isStale, let known = AwaitedValue({ await self.node.knownAnswer(to: query, in: group) }).take() {
+            return KeyValueStore.item(from: known)
+        }
+        return KeyValueStore.item(from: try self.node.callAndWait(.query(query), group: group))
+    }
+
+    func change(_ command: KeyValueCommand, in group: String) throws(ClusterError) -> KeyValueOutcome {
+        KeyValueOutcome(try self.node.callAndWait(.command(command.encoded), group: group)) ?? .unreadable
+    }
+
+    func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
+        let answer = try self.node.callAndWait(.query(KeyValueQuery.items(after: key).encoded), group: group)
+        guard let page = KeyValuePage(answer) else {
+            throw .node("can't read the answer: run the same weir everywhere")
+        }
+        return page
+    }
+
+    // MARK: Jobs
+
+    func submit(_ program: JobSubmission, isStream: Bool) throws(ClusterError) -> String {
+        let id = try self.await { () async throws(ClusterError) in
+            try await JobsClient(self.node).submit(program, isStream: isStream)
+        }
+        guard let id else { throw .refused("can't submit \(program.name): too many jobs run or wait; cancel some") }
+        return JobName.text(of: id)
+    }
+
+    func job(_ id: String, waits: Bool) throws(ClusterError) -> SubmittedJobStatus {
+        let number = try Self.number(of: id)
+        let job = try self.await { () async throws(ClusterError) in try await JobsClient(self.node).job(number) }
+        guard let job else { throw .refused("can't find the job '\(id)'") }
+        return SubmittedJobStatus(
+            hasEnded: job.state.isTerminal,
+            state: "\(job.state)",
+            result: try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // not before its end
+        )
+    }
+
+    func cancel(_ id: String) throws(ClusterError) {
+        let number = try Self.number(of: id)
+        try self.await { () async throws(ClusterError) in try await JobsClient(self.node).cancel(number) }
+    }
+
+    private static func number(of id: String) throws(ClusterError) -> UInt64 {
+        guard let number = JobName.number(of: id) else { throw .refused("can't find the job '\(id)'") }
+        return number
+    }
+}

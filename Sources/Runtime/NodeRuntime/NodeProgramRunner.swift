@@ -1,0 +1,76 @@
+internal import ClusterService
+internal import ConnectorKit
+internal import DataCore
+internal import DataService
+internal import FluentSyntax
+internal import JobExecution
+internal import JobManagement
+internal import JobPlan
+internal import JobsCore
+internal import ProgramRuntime
+
+/// Evaluates the programs that are submitted to a node, and connects them to the node's services.
+struct NodeProgramRunner: ProgramRunner {
+    let node: ClusterNode
+    let data: any DataLog
+    let runtime: RuntimeConfiguration
+
+    func connectors(for parameters: [String: String]) -> any ConnectorResolver { self.runtime.connectors(parameters) }
+
+    func check(_ source: SourceFile) -> Program? { Frontend.check(source, connectors: self.runtime.checking).program }
+
+    func content(of submission: JobSubmission) -> SlotQueue.Content { self.runtime.content(of: submission) }
+
+    func definesStream(_ submission: JobSubmission) -> Bool { self.runtime.definesStream(submission) }
+
+    func files(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramFiles {
+        self.runtime.files(of: submission, isWanted: isWanted)
+    }
+
+    func prepare(
+        _ program: Program,
+        _ attempt: ProgramAttempt,
+        connectors: any ConnectorResolver,
+        observer: any RunObserver
+    ) -> any RunnableProgram {
+        let submission = attempt.submission
+        var options = RunOptions()
+        options.parameters = submission.runParameters
+        options.showsValues = submission.showsValues
+        options.only = SubmittedJob(submission.job, optionValues: submission.optionValues)
+        options.settings = submission.settings
+        options.settings.workerCount = attempt.workerCount
+        options.cluster = attempt.cluster
+        options.trace = attempt.trace
+        options.ownOutputs = attempt.ownOutputs
+        options.access = NodeAccess(node: self.node)
+        options.data = self.data
+        options.actors = .cluster(self.actors(of: attempt))
+        return LocalProgram(program, connectors: connectors, options: options, observer: observer)
+    }
+
+    /// Removes the journals of all jobs that have ended, because a node may have died before it removed its own.
+    func cleanUp(after program: Program, job: UInt64) {
+        guard program.keepsData else { return }
+        let others = self.data.look { $0.bytes.keys.compactMap { ProgramJournal.job(ofSpace: $0) } } ?? []
+        for job in Set(others + [job]) where CatalogClient(node: self.node, job: job).hasEnded == true {
+            let all = DataTransaction.Operation.clear(
+                space: ProgramJournal.space(of: job),
+                buckets: 0..<DataKey.bucketCount
+            )
+            self.data.commit([DataRequest(DataTransaction(operations: [all])) { _ in }])
+        }
+    }
+
+    private func actors(of attempt: ProgramAttempt) -> ClusterActors {
+        let node = self.node
+        let replace: @Sendable (UInt64) -> Void = { CatalogClient(node: node, job: $0).cancel() }
+        return ClusterActors(
+            job: attempt.job,
+            epoch: attempt.epoch,
+            endsWhenIdle: attempt.submission.showsValues,
+            isOpen: { CatalogClient(node: node, job: $0).hasEnded == false },
+            replace: attempt.submission.replacesRunning ? replace : nil
+        )
+    }
+}

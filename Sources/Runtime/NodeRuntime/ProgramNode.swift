@@ -1,0 +1,179 @@
+internal import ClusterCore
+package import ClusterService
+internal import CoreTypes
+internal import Credentials
+internal import DataService
+internal import Environment
+internal import FoundationEssentials
+internal import Platform
+package import ProgramRuntime
+internal import Synchronization
+internal import Telemetry
+
+/// Makes programs members of clusters, whose jobs run with this.
+package struct ProgramNodes: ClusterJoining {
+    private let runtime: RuntimeConfiguration
+
+    package init(runtime: RuntimeConfiguration) { self.runtime = runtime }
+
+    package func join(
+        _ wish: JoinWish,
+        log: @escaping @Sendable (String) -> Void
+    ) throws(ClusterError) -> any ClusterMembership {
+        try ProgramNode(wish, runtime: self.runtime, log: log)
+    }
+}
+
+/// A node that lives as long as a program: the program is a member of the cluster.
+final class ProgramNode: ClusterMembership {
+    let access: any ClusterAccess
+    let data: any DataLog
+    private let node: ClusterNode
+    private let services: HostedServices
+    private let directory: String
+    private let isTemporary: Bool
+
+    private static let joiningMilliseconds: Int64 = 30_000
+    private static let foundingMilliseconds: Int64 = 3_000
+    private static let lookMilliseconds: Int64 = 50
+    private static let leavingMilliseconds: Int64 = 10_000
+
+    /// Joins, or founds the cluster where this machine is its first seed and no other answers.
+    init(
+        _ wish: JoinWish,
+        runtime: RuntimeConfiguration,
+        log: @escaping @Sendable (String) -> Void
+    ) throws(ClusterError) {
+        self.isTemporary = wish.directory == nil
+        self.directory = wish.directory ?? Self.temporaryDirectory
+        let configuration = try Self.configuration(wish, directory: self.directory)
+        let services = HostedServices(
+            configuration: configuration,
+            runtime: runtime,
+            traces: NodeTraces(entropy: SystemEntropy()),
+            log: log,
+            echo: log
+        )
+        let node = services.node
+        do throws(ClusterError) {
+            let started = AwaitedValue { () async -> Result<ReplicaID, ClusterError> in
+                do throws(ClusterError) {
+                    // People reach a program's node through others.
+                    try await node.start(httpAddress: "")
+                    return .success(await node.id)
+                } catch {
+                    return .failure(error)
+                }
+            }
+            try services.start(as: try started.take().get())
+        } catch {
+            Self.end(node)
+            throw error
+        }
+        self.services = services
+        self.data = services.data
+        self.node = node
+        self.access = NodeAccess(node: node)
+        self.waitUntilKnown()
+    }
+
+    /// Returns when the cluster has a leader, and this node knows that it belongs to it; or after a while: then whoever asks sees what
+    /// there is.
+    private func waitUntilKnown() {
+        let pause = Wakeup()
+        for _ in 0..<(Self.joiningMilliseconds / Self.lookMilliseconds) {
+            let status = AwaitedValue { [node] in await node.status }.take()
+            if status.hasLeader, status.nodes.contains(where: { $0.id == status.node }) { return }
+            pause.wait(milliseconds: Self.lookMilliseconds)
+        }
+    }
+
+    /// Goes in order: others decide in place of this node, where they can, before it ends.
+    func leave() {
+        let gone = Wakeup()
+        let node = self.node
+        let isAsked = AwaitedValue { () async -> Bool in
+            await node.whenRemoved { gone.signal() }
+            return (try? await node.remove(node.id.node)) != nil  // the only one that decides can only end
+        }.take()
+        if isAsked { gone.wait(milliseconds: Self.leavingMilliseconds) }
+        self.services.stop()
+        Self.end(node)
+        guard self.isTemporary else { return }
+        try? FileManager.default.removeItem(atPath: self.directory)  // it lies with temporary files
+    }
+
+    private static func end(_ node: ClusterNode) {
+        AwaitedValue {
+            await node.stop()
+            await node.shutDown()
+        }.take()
+    }
+
+    // MARK: Configuration
+
+    private static var temporaryDirectory: String {
+        let entropy = SystemEntropy()
+        let folder = ProcessEnvironment.value("TMPDIR") ?? "/tmp"
+        return "\(folder)/weir-program-\(String(entropy.next(), radix: 36))"
+    }
+
+    /// - Throws: Whoever reaches the node could change everything.
+    static func configuration(
+        _ wish: JoinWish,
+        directory: String
+    ) throws(ClusterError) -> ClusterConfiguration {
+        var configuration = ClusterConfiguration(directory: directory)
+        configuration.clusterName = wish.clusterName
+        configuration.seeds = wish.seeds
+        configuration.joinToken = wish.token
+        let own = self.ownSeed(wish)
+        let isFirst = own != nil && own == wish.seeds.first
+        let port = wish.port ?? 0
+        configuration.listen = own ?? NodeAddress(host: wish.host ?? "127.0.0.1", port: port)
+        if let second = wish.secondPort {
+            configuration.moreAddresses = [NodeAddress(host: configuration.listen.host, port: second)]
+        }
+        try self.checkReach(of: configuration, wish)
+        configuration.foundsUnlessAdmitted = isFirst
+        configuration.joiningTime = isFirst ? self.foundingMilliseconds : self.joiningMilliseconds
+        // A seed is there for the cluster; any other program may end at any time.
+        configuration.roles = wish.roles ?? (own == nil ? [] : .voter)
+        return configuration
+    }
+
+    /// The rule of `weir node`: only this machine reaches a node whose connections aren't secured.
+    private static func checkReach(
+        of configuration: ClusterConfiguration,
+        _ wish: JoinWish
+    ) throws(ClusterError) {
+        let listen = configuration.listen
+        guard !listen.isEverywhere else {
+            throw .refused(
+                "can't join at \(listen): the other nodes are told this address, and it names no machine; use one of this machine's, "
+                    + "as :host"
+            )
+        }
+        // What is wrong with credentials the node says when it starts.
+        let credentials = try? CredentialsStore(dataDirectory: configuration.directory)
+            .load(at: configuration.clock.millisecondsSince1970)
+        guard listen.isLoopback || wish.isInsecure || wish.token != nil || credentials != nil else {
+            throw .refused(
+                "can't join at \(listen): whoever reaches it could change everything, as connections to it aren't secured; use an "
+                    + "address of 127.0.0.1, give it a :token of 'weir cluster token' or the :data of 'weir cluster init', or say "
+                    + ":insecure true in a network that you trust"
+            )
+        }
+    }
+
+    /// The seed that this program is: one of this machine's addresses at which nobody listens yet.
+    private static func ownSeed(_ wish: JoinWish) -> NodeAddress? {
+        let candidates = wish.seeds.filter { seed in
+            (wish.port == nil || wish.port == seed.port) && (wish.host == nil || wish.host == seed.host)
+        }
+        return AwaitedValue {
+            for seed in candidates where await ClusterNode.canListen(on: seed) { return seed }
+            return nil
+        }.take()
+    }
+}

@@ -1,0 +1,94 @@
+internal import ConnectorKit
+internal import FluentSyntax
+internal import JobExecution
+package import JobManagement
+internal import JobPlan
+package import JobsCore
+package import ProgramRuntime
+
+extension RuntimeConfiguration {
+    func content(of program: JobSubmission) -> SlotQueue.Content {
+        if self.definesStream(program) { return .streams }
+        let source = SourceFile(name: program.name, bytes: program.source)
+        let forms = Frontend.check(source, connectors: self.checking).program?.forms ?? []
+        return forms.contains { form in if case .defineJob = form.kind { true } else { false } } ? .batchJobs : .forms
+    }
+
+    /// Whether a program has streams, whose state the cluster keeps.
+    package func definesStream(_ program: JobSubmission) -> Bool {
+        let source = SourceFile(name: program.name, bytes: program.source)
+        guard let checked = Frontend.check(source, connectors: self.checking).program else { return false }
+        return checked.definesStream(for: program)
+    }
+
+    /// Checks a program, and evaluates what it defines for as long as that `isWanted`.
+    ///
+    /// Takes as long as the program makes it take: not for threads that others wait for.
+    package func review(
+        _ submission: JobSubmission,
+        isWanted: @escaping @Sendable () -> Bool
+    ) -> ProgramReview {
+        var review = ProgramReview()
+        let source = SourceFile(name: submission.name, bytes: submission.source)
+        let checked = Frontend.check(source, connectors: self.checking)
+        guard let program = checked.program else {
+            review.problem = checked.diagnostics.map { DiagnosticRenderer(source: source).text($0) }
+                .joined(separator: "\n")
+            return review
+        }
+        review.definesStream = program.definesStream(for: submission)
+        review.keepsData = program.keepsData
+        review.inputs = self.files(of: submission, program, isWanted: isWanted).inputs
+        return review
+    }
+
+    /// What a program reads and writes; what it defined until nobody wanted to know more.
+    func files(
+        of submission: JobSubmission,
+        isWanted: @escaping @Sendable () -> Bool = { true }
+    ) -> ProgramFiles {
+        let source = SourceFile(name: submission.name, bytes: submission.source)
+        guard let program = Frontend.check(source, connectors: self.checking).program else {
+            return ProgramFiles(inputs: [], outputs: [])
+        }
+        return self.files(of: submission, program, isWanted: isWanted)
+    }
+
+    private func files(
+        of submission: JobSubmission,
+        _ program: Program,
+        isWanted: @escaping @Sendable () -> Bool
+    ) -> ProgramFiles {
+        var definitions: [ProgramDefinition] = []
+        if let only = SubmittedJob(submission.job, optionValues: submission.optionValues) {
+            definitions = (try? only.definition(in: program)).map { [$0] } ?? []
+        } else {
+            let parameters = submission.runParameters
+            var options = RunOptions()
+            options.parameters = parameters
+            options.isWanted = isWanted
+            let local = LocalProgram(
+                program,
+                connectors: self.connectors(parameters),
+                options: options,
+                observer: ProgramReport()
+            )
+            definitions = local.evaluatedDefinitions()
+        }
+        let outputs = definitions.compactMap(\.outputDirectory)
+        let inputs = definitions.flatMap(\.inputs).flatMap { call in
+            FilePatterns(call.settings(overwriting: false))?.without(directories: outputs)?.parts ?? []
+        }
+        return ProgramFiles(inputs: inputs, outputs: outputs)
+    }
+}
+
+extension Program {
+    /// Whether what is submitted of it has streams.
+    func definesStream(for submission: JobSubmission) -> Bool {
+        self.forms.contains { form in
+            guard case .defineJob(let job) = form.kind, job.kind.isStream else { return false }
+            return submission.job.isEmpty || job.name == submission.job
+        }
+    }
+}

@@ -1,0 +1,340 @@
+internal import ActorsCore
+internal import ClusterService
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import Environment
+internal import FluentSyntax
+internal import JobExecution
+internal import Platform
+internal import Telemetry
+
+/// Handles the builtins that define actors, spawn them and send them messages.
+struct ActorBuiltins {
+    /// A `define-distributed-actor` or `define-invariant` that was evaluated.
+    struct DefinedActor {
+        let name: String
+
+        /// The number under which the machine keeps its options, or its condition.
+        let options: Int
+        let range: SourceRange
+    }
+
+    let context: ProgramContext
+    let journal: CallJournal
+
+    /// In the order of their definitions.
+    private(set) var definedActors: [DefinedActor] = []
+    private(set) var definedInvariants: [DefinedActor] = []
+    var questions = AskedQuestions()
+
+    /// The last one knows all types.
+    ///
+    /// The others are kept because values of the program point to their strings.
+    var localActors: [LocalActors] = []
+
+    /// The number of messages that have carried the program's trace.
+    private var tracedCount = 0
+
+    init(context: ProgramContext, journal: CallJournal) {
+        self.context = context
+        self.journal = journal
+    }
+
+    mutating func perform(
+        _ builtin: Builtin,
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        if builtin == .distributedActor || builtin == .invariant { return self.define(builtin, arguments, at: range) }
+        let actors = self.context.actors
+        switch builtin {
+        case .spawnActor: return try self.spawn(arguments, at: range, in: &arena)
+        case .actorAddress:
+            let address = try unsafe arguments.withUnsafeBufferPointer { arguments throws(EvaluationError) in
+                try unsafe ActorAddress(arguments, in: actors.program, actors.types, at: range)
+            }
+            return try self.value(of: address, at: range, in: &arena)
+        case .send:
+            let message = try ActorMessage(arguments[1], to: arguments[0], from: actors.program, at: range, in: &arena)
+            try self.send(message, at: range)
+        case .sendAfter:
+            let delay = try ActorStep.Send.delay(arguments[0], at: range)
+            let message = try ActorMessage(
+                arguments[2],
+                to: arguments[1],
+                from: actors.program,
+                by: builtin,
+                at: range,
+                in: &arena
+            )
+            try self.send(message, after: delay, at: range)
+        case .ask: return try self.ask(arguments, at: range, in: &arena)
+        case .discoverActors: return try self.discover(arguments[0], at: range, in: &arena)
+        case .migrateActorsFrom where !actors.types.isEmpty:
+            let node = try arguments[0].nodeName(for: builtin, at: range)
+            let names = try self.nodeNames(at: range)?.first { $0.contains(node) } ?? [node]
+            try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
+                try client.leave(names, by: calls)
+            }
+        // Rebalancing is automatic.
+        case .rebalanceActors, .migrateActorsFrom, .distributeState, .stateOf: break
+        default: throw builtin.unavailableAtTopLevel(at: range)
+        }
+        return .nil
+    }
+
+    /// Notes an actor, a supervisor or an invariant.
+    private mutating func define(_ builtin: Builtin, _ arguments: [Value], at range: SourceRange) -> Value {
+        let defined = DefinedActor(name: arguments[0].text.string, options: Int(arguments[2].integer), range: range)
+        if builtin == .invariant { self.definedInvariants.append(defined) } else { self.definedActors.append(defined) }
+        return arguments[0]
+    }
+
+    // MARK: Actors
+
+    private mutating func spawn(
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        let (actors, uuid) = (self.context.actors, self.context.uuid())
+        let isDurable = actors.types.first { arguments[0].isText && $0.name == arguments[0].text.string }?.isDurable
+        let nodes = isDurable == false ? try self.actorNodes(at: range) : nil
+        let spawn = try unsafe arguments.withUnsafeBufferPointer { arguments throws(EvaluationError) in
+            try unsafe ActorSpawn(
+                arguments,
+                in: actors.program,
+                actors.types,
+                newKey: { uuid },
+                nodes: nodes,
+                at: range
+            )
+        }
+        if let node = spawn.node, nodes == nil { try self.check(node, at: range) }
+        let actor = try self.value(of: spawn.address, at: range, in: &arena)
+        if try !self.hand(.spawn(spawn.state), to: spawn.address, at: range) {
+            try self.post(ActorAddress.operations(of: spawn), answering: actor, at: range)
+        }
+        return actor
+    }
+
+    /// Those that run actors; nil without a cluster.
+    private func actorNodes(at range: SourceRange) throws(EvaluationError) -> ActorNodes? {
+        guard self.context.membership.access != nil else { return nil }
+        let status = try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }
+        let up = status.nodes.filter { $0.votes && $0.status == "up" && $0.answers }
+        let names = Dictionary(up.flatMap { node in node.names.map { ($0, node.id) } }) { first, _ in first }
+        return ActorNodes(up: up.map(\.id), names: names)
+    }
+
+    private func check(_ node: String, at range: SourceRange) throws(EvaluationError) {
+        guard let names = try self.nodeNames(at: range) else {
+            return self.context.observer.log(.warning, "spawn-actor: there is no node \(node) here, only this process")
+        }
+        guard !names.joined().contains(node) else { return }
+        let reason =
+            "the cluster has no node \(node): name one that 'weir nodes' lists, or start one with --label name=\(node)"
+        throw EvaluationError(.invalidArgument(operation: Builtin.spawnActor.name, reason: reason), at: range)
+    }
+
+    /// What each node is called; nil without a cluster.
+    private func nodeNames(at range: SourceRange) throws(EvaluationError) -> [[String]]? {
+        guard self.context.membership.access != nil else { return nil }
+        return try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }.nodes.map(
+            \.names
+        )
+    }
+
+    private func discover(_ name: Value, at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value
+    {
+        let (type, own) = (name.isText ? name.text.string : "", self.context.actors.program)
+        let isDurable = self.context.actors.types.first { $0.name == type }?.isDurable ?? true
+        let found = try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
+            var found: [ActorAddress] = []
+            var programs = try ActorPublication.exporters(of: type, by: calls)
+            programs[own] = programs[own] ?? isDurable
+            for (program, isDurable) in programs.sorted(by: { $0.key < $1.key }) {
+                found += try client.actors(ofType: type, of: program, isDurable: isDurable, by: calls)
+            }
+            return found
+        }
+        guard let list = arena.makeElements(found.count) else { throw arena.limitError(at: range) }
+        for (index, address) in found.enumerated() { list[index] = try self.value(of: address, at: range, in: &arena) }
+        return Value(.list, of: list)
+    }
+
+    // MARK: Messages
+
+    /// So many messages carry the trace of the program: the first ones.
+    private static var tracedLimit: Int { 16 }
+
+    var tracesMessages: Bool { self.tracedCount < Self.tracedLimit && self.context.options.trace != nil }
+
+    private mutating func send(
+        _ message: ActorMessage,
+        after delay: Int64 = 0,
+        asking question: (ActorQuestion, Value)? = nil,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        guard case .actor(let address) = message.target else {
+            throw EvaluationError(.host(message: "only an actor can answer a question"), at: range)
+        }
+        let parent = self.tracesMessages ? self.context.options.trace?.context : nil
+        if parent != nil { self.tracedCount += 1 }
+        let envelope = Envelope(isForeign: message.leaves(self.context.actors.program), parent: parent)
+        let letter = Letter.message(message.content, envelope)
+        if delay == 0, try self.hand(letter, to: address, asking: question?.0, at: range) { return }
+        let operations = address.dataKey.map {
+            [DataTransaction.Operation.append($0, letter.encoded, milliseconds: delay)]
+        }
+        try self.post(operations, answering: question?.1 ?? .nil, at: range)
+    }
+
+    /// - Returns: False where the letter has to go through the log.
+    private func hand(
+        _ letter: Letter,
+        to address: ActorAddress,
+        asking question: ActorQuestion? = nil,
+        at range: SourceRange
+    ) throws(EvaluationError) -> Bool {
+        let context = self.context
+        let client = try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
+            try context.actors.client(in: context)
+        }
+        return client.hand(letter, to: address, asking: question) { context.wasCancelled }
+    }
+
+    /// `operations`: Nil where the actor has no place among the data.
+    private mutating func post(
+        _ operations: [DataTransaction.Operation]?,
+        answering value: Value,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        guard let operations else {
+            let message =
+                "can't write to the actor: its key or the name of its program is too long; choose a shorter one"
+            throw EvaluationError(.host(message: message), at: range)
+        }
+        let notes = self.journal.notes(for: value)
+        try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
+            try client.writer.post(operations, noting: notes, isUrgent: true, by: calls)
+        }
+        self.journal.call = nil
+    }
+
+    private mutating func ask(
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        let value = try self.journal.performOnce(arguments, at: range, in: &arena) { arena throws(EvaluationError) in
+            let question = self.questions.makeNext(self.context.options.entropy)
+            let message = try ActorMessage(
+                asking: arguments[0],
+                arguments[1],
+                for: .client(question),
+                from: self.context.actors.program,
+                at: range,
+                in: &arena
+            )
+            guard let value = question.value(in: &arena) else { throw arena.limitError(at: range) }
+            try self.send(message, asking: (question, value), at: range)
+            return value
+        }
+        if let question = ActorQuestion(value) { self.questions.open(question) }
+        return value
+    }
+
+    /// Waits for the answer to a question.
+    mutating func answer(
+        to question: ActorQuestion,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        let outcome =
+            self.questions.isOpen(question)
+            ? try self.takeAnswer(to: question, at: range) : self.questions.answer(to: question)
+        return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
+            try outcome.value([], in: &arena)
+        }
+    }
+
+    private mutating func takeAnswer(
+        to question: ActorQuestion,
+        at range: SourceRange
+    ) throws(EvaluationError) -> CallNote.Outcome {
+        let call = self.journal.isOn ? CallNote.Fingerprint([Value(question.number)], at: range) : nil
+        if let call, let known = try self.journal.recall(call, at: range) {
+            self.questions.close(question, with: known)
+            return known
+        }
+        // Mostly it is there before anybody waits.
+        if let answer = self.localActors.last?.takeAnswer(to: question) {
+            self.questions.close(question, with: CallNote.Outcome(answer))
+            return CallNote.Outcome(answer)
+        }
+        let context = self.context
+        let outcome = try self.withClient(at: range) { client, calls throws(EvaluationError.Code) in
+            let (answer, hasRow) = try client.answer(to: question, by: calls) { context.noteLongWait() }
+            let outcome = CallNote.Outcome(answer)
+            guard hasRow else { return outcome }
+            // The next run finds the answer in its row, or in the note.
+            let notes = call.map { [CallNote($0, outcome).encoded] } ?? []
+            try client.writer.post([.remove(question.answerKey)], noting: notes, isUrgent: false, by: calls)
+            return outcome
+        }
+        self.questions.close(question, with: outcome)
+        return outcome
+    }
+
+    private func withClient<Result>(
+        at range: SourceRange,
+        _ body: (ActorClient, DataCalls) throws(EvaluationError.Code) -> Result
+    ) throws(EvaluationError) -> Result {
+        let context = self.context
+        return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
+            let client = try context.actors.client(in: context)
+            return try body(client, context.calls(client.writer))
+        }
+    }
+
+    private func value(
+        of address: ActorAddress,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        guard let value = address.value(in: &arena) else { throw arena.limitError(at: range) }
+        return value
+    }
+}
+
+extension ProgramContext {
+    /// A process that is alone knows when no answer can come; on a cluster others may yet cause one.
+    fileprivate func noteLongWait() {
+        guard !self.hasOwnData, !self.isSimulated else { return }
+        self.observer.log(
+            .warning,
+            "await: no answer has come in \(ActorClient.lateSeconds) s, and the program goes on waiting; 'weir actors' shows "
+                + "whether the question still waits; if not, see that its clause answers to its last argument"
+        )
+    }
+}
+
+extension CallNote.Outcome {
+    fileprivate init(_ answer: ActorAnswer) {
+        self =
+            switch answer {
+            case .value(let content): .value(content)
+            case .failure(let reason): .failure(.host(message: reason))
+            }
+    }
+}
+
+extension NodeStatus.Node {
+    /// What programs call it.
+    fileprivate var names: [String] {
+        ["\(self.id)", self.address] + DataPlaces.sharedNames(address: self.address, labels: self.labels ?? [])
+    }
+}

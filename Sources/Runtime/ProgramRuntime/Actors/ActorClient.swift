@@ -1,0 +1,194 @@
+internal import ActorService
+internal import ActorsCore
+internal import ClusterService
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import FluentSyntax
+internal import Platform
+internal import Synchronization
+
+/// Somebody who writes to actors and isn't one: the top level of a program.
+///
+/// Isolation: the thread of the program, and whoever shows the log.
+final class ActorClient: DataFollower {
+    private struct State {
+        /// Where the answer comes that the program waits for.
+        var awaited: DataKey?
+        var answer: DataStore.Row?
+
+        /// Whether this process sees the data change; otherwise it asks again and again.
+        var hasCopy = false
+
+        /// The actors that aren't durable, where this process runs them: the log has no part in what it says to them.
+        var local: (system: TransientSystem, types: [ActorType])?
+    }
+
+    let writer: JournalWriter
+    private let program: String
+
+    /// Whether nobody but the program and its actors writes to the log.
+    private let isAlone: Bool
+    private let state = Mutex(State())
+    private let progress = Wakeup()
+
+    /// The pauses between looks double up to this.
+    private static let lookMilliseconds: Int64 = 64
+    static let lateSeconds = 20
+
+    init(program: String, writer: JournalWriter, isAlone: Bool) {
+        (self.program, self.writer, self.isAlone) = (program, writer, isAlone)
+        writer.log.add(self)
+    }
+
+    func close() { self.writer.log.remove(self) }
+
+    // MARK: Actors of this process
+
+    func use(_ system: TransientSystem, _ types: [ActorType]) {
+        system.ring(self.progress)
+        self.state.withLock { $0.local = (system, types) }
+    }
+
+    private var transients: TransientSystem? { self.state.withLock { $0.local?.system } }
+
+    /// Hands a letter to an actor that this process has in memory; waits while too many do.
+    ///
+    /// - Returns: False for any other actor.
+    func hand(
+        _ letter: Letter,
+        to address: ActorAddress,
+        asking question: ActorQuestion?,
+        isCancelled: () -> Bool
+    ) -> Bool {
+        guard let (system, types) = self.state.withLock({ $0.local }),
+            let actor = TransientID(address, of: self.program, types)
+        else { return false }
+        while system.isCrowded, !isCancelled() { self.progress.wait(milliseconds: 1) }
+        system.send(letter, to: actor, asking: question)
+        return true
+    }
+
+    // MARK: Actors
+
+    /// Lets actors go where there is room for which one of these names of a node was chosen.
+    func leave(_ names: [String], by calls: DataCalls) throws(EvaluationError.Code) {
+        try self.writer.flush(by: calls)
+        for (key, row) in try calls.rows(in: ActorAddress.placeSpace(of: self.program))
+        where names.contains(String(decoding: row.value, as: UTF8.self)) {
+            try self.writer.post([.remove(key)], isUrgent: true, by: calls)
+        }
+    }
+
+    /// The actors of a type that have a state or messages.
+    func actors(
+        ofType type: String,
+        of program: String,
+        isDurable: Bool,
+        by calls: DataCalls
+    ) throws(EvaluationError.Code) -> [ActorAddress] {
+        try self.writer.flush(by: calls)
+        let (space, prefix) = (ActorAddress.space(of: program), Array(type.utf8) + [0])
+        // Mailboxes first: one that is emptied meanwhile leaves a state.
+        let waiting = try calls.queues(in: space).filter { $0.key.starts(with: prefix) }
+        let begun =
+            isDurable
+            ? try calls.rows(in: space, prefix: prefix).map(\.key)
+            : try self.transientKeys(ofType: type, of: program, by: calls)
+        return Set(waiting + begun).sorted().compactMap { ActorAddress($0) }
+    }
+
+    private func transientKeys(
+        ofType type: String,
+        of program: String,
+        by calls: DataCalls
+    ) throws(EvaluationError.Code) -> [DataKey] {
+        let question = TransientSurvey.Question(program: program, type: type)
+        var survey = TransientSurvey(
+            answers: try calls.asking { () throws(ClusterError) in try calls.log.askNodesAndWait(question.encoded) }
+        )
+        if program == self.program, let local = self.transients { survey.add(local.survey(question)) }
+        guard survey.isComplete else {
+            throw .host(message: "can't list the actors \(type): they are too many; keep those that you need in a map")
+        }
+        return survey.members.compactMap {
+            ActorAddress(program: program, type: type, key: $0.key.isEmpty ? nil : $0.key).dataKey
+        }
+    }
+
+    /// Whether no actor has anything to do, now or later.
+    func isIdle(by calls: DataCalls) throws(EvaluationError.Code) -> Bool {
+        try self.writer.flush(by: calls)
+        let (space, version) = (ActorAddress.space(of: self.program), self.writer.version)
+        // Letters pass between the log and memory: that has rested all the time in which the log was found empty.
+        let transients = self.transients
+        let rest = transients?.rest
+        guard transients == nil || rest != nil else { return false }
+        let isEmpty = calls.log.look { $0.changes.newest >= version && !$0.hasAnyItems(in: space) } ?? false
+        return isEmpty && transients?.rest == rest
+    }
+
+    func waitUntilIdle(by calls: DataCalls) throws(EvaluationError.Code) {
+        var pause: Int64 = 1
+        while !calls.isCancelled(), try !self.isIdle(by: calls) {
+            self.progress.wait(milliseconds: pause)
+            pause = min(2 * pause, Self.lookMilliseconds)
+        }
+    }
+
+    // MARK: Questions
+
+    /// Waits for an answer.
+    ///
+    /// `whenLate` is called once when that takes long.
+    ///
+    /// - Returns: It, and whether the log may have a row for it.
+    func answer(
+        to question: ActorQuestion,
+        by calls: DataCalls,
+        whenLate: () -> Void
+    ) throws(EvaluationError.Code) -> (answer: ActorAnswer, hasRow: Bool) {
+        let key = question.answerKey
+        self.state.withLock { ($0.awaited, $0.answer) = (key, nil) }
+        defer {
+            self.state.withLock { $0.awaited = nil }
+            self.transients?.forget(question)
+        }
+        calls.log.show(to: self)
+        var pause: Int64 = 1
+        var late: Duration? = calls.log.now + .seconds(Self.lateSeconds)
+        while !calls.isCancelled() {
+            if late.map({ $0 <= calls.log.now }) == true {
+                late = nil
+                whenLate()
+            }
+            var (row, hasCopy) = self.state.withLock { ($0.answer, $0.hasCopy) }
+            let isOverdue = row == nil && self.isAlone && pause == Self.lookMilliseconds
+            let isLastLook = isOverdue ? try self.isIdle(by: calls) : false
+            if let answer = self.transients?.takeAnswer(to: question) { return (answer, false) }
+            if row == nil, !hasCopy || isLastLook { row = try calls.row(key) }
+            if let row {
+                guard let answer = try? ActorAnswer(row.value) else { throw DataCalls.unreadable }
+                return (answer, true)
+            }
+            guard !isLastLook else {
+                let reason =
+                    "no answer will come: no actor has anything to do; let the clause send one to its last argument"
+                return (.failure(reason), true)
+            }
+            calls.log.wait(for: self.progress, milliseconds: pause)
+            pause = min(2 * pause, Self.lookMilliseconds)
+        }
+        throw .cancelled
+    }
+
+    func changed(_ store: DataStore, _ places: DataPlaces) {
+        let hasNews = self.state.withLock { state in
+            state.hasCopy = places.all.contains(places.itself)
+            guard let row = state.awaited.flatMap({ store[$0] }) else { return false }
+            (state.awaited, state.answer) = (nil, row)
+            return true
+        }
+        if hasNews { self.progress.signal() }
+    }
+}

@@ -1,0 +1,157 @@
+internal import ActorService
+internal import ActorsCore
+internal import ClusterService
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+
+/// Has the nodes of a cluster run the actors of a program: they follow a row that names a job, for as long as that is open.
+struct ActorPublication {
+    private let name: String
+    private let key: DataKey
+    private let calls: DataCalls
+
+    /// What a submission calls its job where it only keeps actors running; no program can define that name.
+    static let jobName = "(actors)"
+
+    private static let lookMilliseconds: Int64 = 20
+
+    /// `name`: The program's.
+    init(_ name: String, by calls: DataCalls) throws(EvaluationError.Code) {
+        guard let key = ActorProgram.key(of: name) else {
+            throw .host(message: "the program's name is too long: \(name.prefix(100))…")
+        }
+        (self.name, self.key, self.calls) = (name, key, calls)
+    }
+
+    /// The programs that export a type, and whether its actors are durable there.
+    static func exporters(of type: String, by calls: DataCalls) throws(EvaluationError.Code) -> [String: Bool] {
+        var found: [String: Bool] = [:]
+        for (key, row) in try calls.rows(in: ActorProgram.space) {
+            let outline = (try? ActorProgram(row.value))?.outlines.first { $0.name == type && $0.isExported }
+            found[String(decoding: key.key, as: UTF8.self)] = outline?.isDurable
+        }
+        return found
+    }
+
+    /// For a job; where it is run again, the nodes have its actors already.
+    func publish(_ program: ActorProgram, for cluster: ClusterActors) throws(EvaluationError.Code) {
+        var program = program
+        program.job = cluster.job
+        let content = program.encoded
+        guard content.count <= DataStore.valueBytesLimit else {
+            throw .host(message: "the program has \(content.count) bytes, and \(DataStore.valueBytesLimit) are allowed")
+        }
+        while true {
+            let row = try self.calls.row(self.key)
+            if let known = row.flatMap({ try? ActorProgram($0.value) }) {
+                if known.job == cluster.job, known.includes(program) { return }
+                if known.job != cluster.job { try self.succeed(known, with: program, cluster) }
+            }
+            let transaction = DataTransaction(
+                reads: [DataTransaction.Read(self.key, version: row?.version ?? 0)],
+                operations: [.set(self.key, content, milliseconds: nil)]
+            )
+            switch try self.calls.commit(transaction) {
+            case .done: return
+            case .conflict: continue
+            case let outcome: throw DataCalls.refusal(outcome)
+            }
+        }
+    }
+
+    /// Ends the job that has the actors, if this one may and can go on with their states.
+    private func succeed(
+        _ old: ActorProgram,
+        with new: ActorProgram,
+        _ cluster: ClusterActors
+    ) throws(EvaluationError.Code) {
+        let isOpen = cluster.isOpen(old.job)
+        // A run that is about to be cancelled doesn't end the job that has replaced it.
+        guard !isOpen || (cluster.replace != nil && old.job < new.job) else {
+            throw .host(
+                message: "\(JobName.text(of: old.job)) runs actors of a program called \(self.name): start this one "
+                    + "with --replace to go on with their states and messages, or give it another name"
+            )
+        }
+        for type in new.outlines {
+            let objection = try old.outlines.first { $0.name == type.name }.flatMap {
+                old throws(EvaluationError.Code) in
+                try type.objection(toFollowing: old) { () throws(EvaluationError.Code) in
+                    try self.newestState(of: type.name)
+                }
+            }
+            if let objection { throw .host(message: objection) }
+        }
+        // First: whoever runs this program again finds that it has ended.
+        if isOpen { cluster.replace?(old.job) }
+    }
+
+    /// The highest version among the states of a type; nil where there are none.
+    private func newestState(of type: String) throws(EvaluationError.Code) -> Int64? {
+        let (space, prefix) = (ActorAddress.space(of: self.name), Array(type.utf8) + [0])
+        var (newest, last): (Int64?, DataKey?)
+        while true {
+            let page = try self.calls.read(.rows(space: space, prefix: prefix, after: last)) {
+                try DataStore.rows(from: $0)
+            }
+            for (key, row) in page.elements {
+                (newest, last) = (max(newest ?? 0, (try? ActorRecord(row.value))?.version ?? .max), key)
+            }
+            if page.isLast || page.elements.isEmpty { return newest }
+        }
+    }
+
+    /// For a program that isn't a job: submits one that only keeps the actors running, unless one runs the same text.
+    ///
+    /// `replaces`: Whether one that runs is ended, whatever its text.
+    ///
+    /// - Returns: The job, as people name it.
+    func submit(
+        _ program: ActorProgram,
+        to access: any ClusterAccess,
+        replaces: Bool,
+        in context: ProgramContext
+    ) throws -> String {
+        let before = try self.running(access)
+        if let before, !replaces, before.includes(program) || program.includes(before) {
+            // The job goes on with more of its text, and keeps what actors have in memory.
+            try self.publish(program, for: ClusterActors(job: before.job, epoch: 0, endsWhenIdle: false) { _ in true })
+            return JobName.text(of: before.job)
+        }
+        var submission = JobSubmission(SubmittedJob(actors: program), context.source, context.options)
+        submission.replacesRunning = replaces
+        let id = try self.calls.asking { () throws(ClusterError) in try access.submit(submission, isStream: false) }
+        let pause = Wakeup()
+        while true {
+            let status = try self.status(of: id, access)
+            // Another process with the same text may have been faster.
+            if let now = try self.running(access), now.includes(program), now.job != before?.job {
+                return JobName.text(of: now.job)
+            }
+            guard !status.hasEnded else { throw ClusterError.refused(status.result?.failure ?? "\(id) was cancelled") }
+            pause.wait(milliseconds: Self.lookMilliseconds)
+        }
+    }
+
+    private func running(_ access: any ClusterAccess) throws -> ActorProgram? {
+        guard let known = try self.calls.row(self.key).flatMap({ try? ActorProgram($0.value) }) else { return nil }
+        // A job that nobody knows has ended long ago.
+        return (try? self.status(of: JobName.text(of: known.job), access))?.hasEnded == false ? known : nil
+    }
+
+    private func status(of job: String, _ access: any ClusterAccess) throws -> SubmittedJobStatus {
+        try self.calls.asking { () throws(ClusterError) in try access.job(job, waits: false) }
+    }
+}
+
+extension SubmittedJob {
+    fileprivate init(actors: ActorProgram) {
+        self.name = ActorPublication.jobName
+        self.optionValues = actors.encoded
+    }
+}

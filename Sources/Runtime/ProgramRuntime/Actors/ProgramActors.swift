@@ -1,0 +1,179 @@
+internal import ActorService
+internal import ActorsCore
+internal import CoreTypes
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import Environment
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import Synchronization
+internal import Telemetry
+internal import WireFormat
+
+/// The actors of a running program.
+///
+/// Isolation: any thread.
+final class ProgramActors: Sendable {
+    private struct Running {
+        var client: ActorClient?
+
+        /// What runs them in this process; nil where a cluster does.
+        var system: ActorSystem?
+        var types: [ActorType] = []
+
+        /// The job that it has found or submitted for them.
+        var job: String?
+
+        /// Whether they end with this run.
+        var isHosting = false
+    }
+
+    /// The name that its actors have.
+    let program: String
+    private let running = Mutex(Running())
+
+    /// `sourceName`: Of the program's text; where that lies doesn't matter.
+    init(sourceName: String) {
+        self.program = String(sourceName.split(separator: "/").last ?? "program")
+    }
+
+    var types: [ActorType] { self.running.withLock { $0.types } }
+
+    /// For whoever writes to actors, also to those of other programs.
+    func client(in context: ProgramContext) throws(EvaluationError.Code) -> ActorClient {
+        if let client = self.running.withLock({ $0.client }) { return client }
+        let client = ActorClient(program: self.program, writer: try context.openData(), isAlone: context.hasOwnData)
+        self.running.withLock { $0.client = client }
+        return client
+    }
+
+    /// Nil where this process runs none that aren't durable.
+    func makeLocalActors() -> LocalActors? {
+        let (system, types) = self.running.withLock { ($0.system, $0.types) }
+        return system?.transients.map { LocalActors($0, types, program: self.program) }
+    }
+
+    /// Has actors run, all that the program has defined so far.
+    ///
+    /// `invariants`: Only simulations check them.
+    func use(_ definitions: [ActorDefinition], _ invariants: [ActorInvariant], in context: ProgramContext) throws {
+        let actors = try CompiledActors(
+            definitions,
+            invariants: invariants,
+            parameters: context.options.parameters
+        )
+        let client = try self.client(in: context)
+        let system = self.running.withLock { running in
+            running.types = actors.types
+            return running.system
+        }
+        if let system { return try self.run(actors, in: system, for: client) }
+        if case .simulated(let log) = context.options.actors {
+            return log.use(actors, of: self.program, limits: Self.limits(in: context))
+        }
+        if case .process = context.options.actors, context.hasOwnData || context.membership.access == nil {
+            return try self.run(actors, in: self.startSystem(on: client.writer.log, in: context), for: client)
+        }
+        let program = try ActorProgram(
+            definitions,
+            actors,
+            context.source,
+            context.lambdaIndex,
+            parameters: context.options.parameters,
+            limits: Self.limits(in: context)
+        )
+        try self.publish(program, in: context)
+    }
+
+    private func run(_ actors: CompiledActors, in system: ActorSystem, for client: ActorClient) throws {
+        try system.use(actors)
+        if let transients = system.transients { client.use(transients, actors.types) }
+    }
+
+    /// Has the nodes of the program's cluster run actors.
+    func publish(_ program: ActorProgram, in context: ProgramContext) throws {
+        let publication = try ActorPublication(self.program, by: context.calls(try self.client(in: context).writer))
+        if case .cluster(let cluster) = context.options.actors {
+            try publication.publish(program, for: cluster)
+            // Supervisors alone have nothing to do.
+            self.running.withLock { $0.isHosting = !program.outlines.isEmpty }
+            context.observer.actorsRun(program.outlines.map(\.name))
+        } else if let access = context.membership.access, !program.outlines.isEmpty {
+            let before = self.running.withLock { $0.job }
+            let replaces = context.options.replacesActors && before == nil
+            let job = try publication.submit(program, to: access, replaces: replaces, in: context)
+            self.running.withLock { $0.job = job }
+            guard job != before else { return }
+            context.observer.log(.info, "\(job) runs the actors of \(self.program), until it is cancelled")
+        }
+    }
+
+    private static func limits(in context: ProgramContext) -> MachineLimits {
+        var limits = context.machineLimits(memoryBytes: MachineLimits().memoryBytes)
+        if context.isSimulated { limits.steps = min(limits.steps, self.simulatedSteps) }
+        return limits
+    }
+
+    /// Steps of one message where a program runs a thousand times: what takes more is taken to be endless.
+    private static let simulatedSteps = 10_000_000
+
+    private func startSystem(on log: any DataLog, in context: ProgramContext) throws -> ActorSystem {
+        var surroundings = ActorSurroundings { [observer = context.observer] in observer.tell($0) }
+        surroundings.recorder = context.options.trace?.recorder
+        surroundings.directory = context.data.directory
+        let system = try ActorSystem(
+            program: self.program,
+            log: log,
+            threadCount: context.threadCount,
+            limits: Self.limits(in: context),
+            surroundings: surroundings
+        )
+        self.running.withLock { ($0.system, $0.isHosting) = (system, true) }
+        return system
+    }
+
+    /// Whether nobody but the top level will change the program's data any more; simulated actors come to their end first.
+    func leaveDataAlone(_ context: ProgramContext) -> Bool {
+        if case .simulated(let log) = context.options.actors {
+            log.finish()
+            return true
+        }
+        guard context.hasOwnData else { return false }
+        return self.running.withLock { $0.client }.map { (try? $0.isIdle(by: context.calls($0.writer))) ?? true }
+            ?? true
+    }
+
+    /// Returns when the program's actors have done what they are there for, or it was cancelled; at once where it has failed.
+    func finish(_ context: ProgramContext, hasFailed: Bool) {
+        let running = self.running.withLock { $0 }
+        defer {
+            running.system?.close()
+            running.client?.close()
+        }
+        guard let client = running.client, !hasFailed, running.isHosting || context.isSimulated else { return }
+        switch context.options.actors {
+        case .simulated(let log): log.finish()
+        case .cluster(let cluster) where !cluster.endsWhenIdle:
+            let pause = Wakeup()
+            while !context.wasCancelled { pause.wait(milliseconds: Self.lookMilliseconds) }
+        default: try? client.waitUntilIdle(by: context.calls(client.writer))  // it can only be cancelled
+        }
+    }
+
+    private static let lookMilliseconds: Int64 = 100
+}
+
+extension RunObserver {
+    /// What an actor prints or logs.
+    fileprivate func tell(_ line: ActorStep.Line) {
+        switch line.kind {
+        case .printed: self.printLine(line.text)
+        case .info: self.log(.info, String(decoding: line.text, as: UTF8.self))
+        case .warning: self.log(.warning, String(decoding: line.text, as: UTF8.self))
+        case .error: self.log(.error, String(decoding: line.text, as: UTF8.self))
+        }
+    }
+}

@@ -1,0 +1,241 @@
+internal import ClusterCore
+internal import ClusterService
+internal import Credentials
+internal import Engine
+internal import FluentSyntax
+internal import FoundationEssentials
+internal import JobExecution
+internal import PathCalls
+internal import Platform
+internal import RaftKV
+
+/// Handles the builtins for cluster membership and Raft key-value groups.
+struct ClusterBuiltins {
+    let context: ProgramContext
+    let handles: ProgramHandles
+    var forms = ClusterForms()
+
+    private static var fileBytesLimit: Int { 64 << 20 }
+
+    mutating func perform(
+        _ builtin: Builtin,
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        switch builtin {
+        case .clusterJoin: return try self.join(arguments, at: range)
+        case .clusterNodes: return try self.value(of: try self.upNodes(at: range), in: &arena, at: range)
+        case .clusterNodeCount: return Value(Int64(try self.upNodes(at: range).count))
+        case .clusterSelf:
+            let status = try self.status(at: range)
+            return try self.value(of: status.nodes.first { $0.id == status.node }, in: &arena, at: range)
+        case .clusterLeader:
+            return try self.value(of: try self.status(at: range).nodes.first(where: \.leads), in: &arena, at: range)
+        case .clusterOnNodeJoin, .clusterOnNodeLeave:
+            // Nobody comes or goes.
+            if self.context.isClusterOfOne { return .nil }
+            let isArrival = builtin == .clusterOnNodeJoin
+            self.forms.add(.init(function: Int(arguments[1].integer), hearsOfArrivals: isArrival, range: range))
+            self.forms.note(try self.status(at: range).nodes)
+            return .nil
+        case .raftNode: return try self.defineRaftNode(arguments, at: range)
+        case .raftPropose: return Value(try self.propose(arguments, at: range))
+        case .raftRead: return try self.read(arguments, at: range, in: &arena)
+        case .writeToDisk:
+            try self.write(arguments, at: range)
+            return .nil
+        case .readFromDisk: return try self.readFile(arguments, at: range, in: &arena)
+        default: throw builtin.unavailableAtTopLevel(at: range)
+        }
+    }
+
+    // MARK: Asking
+
+    private func status(at range: SourceRange) throws(EvaluationError) -> NodeStatus {
+        if self.context.isClusterOfOne { return .ofOne }
+        return try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }
+    }
+
+    private func upNodes(at range: SourceRange) throws(EvaluationError) -> [NodeStatus.Node] {
+        try self.status(at: range).nodes.filter(\.isUp)
+    }
+
+    /// Sees who has come and gone, where the program wants to hear of that.
+    mutating func lookAtNodes() {
+        guard !self.forms.hooks.isEmpty, let status = try? self.context.membership.access?.status() else { return }
+        // While nobody leads nobody can say who is there.
+        if status.hasLeader { self.forms.note(status.nodes) }
+    }
+
+    // MARK: Values
+
+    func value(of value: some Encodable, in arena: inout Arena, at range: SourceRange) throws(EvaluationError) -> Value
+    {
+        try self.value(ofJSON: Self.json(value), in: &arena, at: range)
+    }
+
+    static func json(_ value: some Encodable) -> [UInt8] {
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        guard let data = try? encoder.encode(value) else { preconditionFailure("texts and numbers always encode") }
+        return Array(data)
+    }
+
+    /// What isn't JSON is text: others may have stored it.
+    func value(
+        ofJSON text: [UInt8],
+        in arena: inout Arena,
+        at range: SourceRange
+    ) throws(EvaluationError) -> Value {
+        guard let copy = arena.makeText(.string, utf8: String(decoding: text, as: UTF8.self)) else {
+            throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
+        }
+        return (try? JSONReader.read(copy.text, in: &arena)) ?? copy
+    }
+
+    func json(
+        of value: Value,
+        _ builtin: Builtin,
+        byteLimit: Int = KeyValueStore.valueBytesLimit,
+        at range: SourceRange
+    ) throws(EvaluationError) -> [UInt8] {
+        var buffer = ByteBuffer()
+        var json = ValueJSON(byteLimit: byteLimit)
+        do {
+            try json.append(value, to: &buffer)
+        } catch {
+            let reason = "its value must be text, a number, a list or a map of at most \(byteLimit >> 20) MiB"
+            throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
+        }
+        return buffer.bytes.array
+    }
+
+    private func invalid(_ builtin: Builtin, _ reason: String, at range: SourceRange) -> EvaluationError {
+        EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
+    }
+
+    // MARK: Joining
+
+    private func join(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
+        guard arguments[0].isText else {
+            throw self.invalid(.clusterJoin, "the cluster's name must be text", at: range)
+        }
+        let wish = try self.wish(arguments[0].text.string, arguments.count > 1 ? arguments[1] : .nil, at: range)
+        guard let joining = self.context.options.joining else {
+            throw EvaluationError(.host(message: "this program runs on a cluster already"), at: range)
+        }
+        do throws(ClusterError) {
+            try self.context.membership.join { () throws(ClusterError) in
+                try joining.join(wish, log: { [observer = self.context.observer] in observer.log(.info, $0) })
+            }
+        } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: range)
+        }
+        return .nil
+    }
+
+    private func wish(_ name: String, _ options: Value, at range: SourceRange) throws(EvaluationError) -> JoinWish {
+        var wish = JoinWish(clusterName: name)
+        guard options.tag == .map else { return wish }
+        if let seeds = options.member("seeds") {
+            let texts = seeds.tag == .list ? (0..<seeds.count).map { seeds.elements[$0] } : []
+            wish.seeds = texts.compactMap { $0.isText ? NodeAddress($0.text.string) : nil }
+            guard !texts.isEmpty, wish.seeds.count == texts.count else {
+                throw self.invalid(.clusterJoin, ":seeds must be a list of addresses like \"10.0.0.1:7401\"", at: range)
+            }
+        }
+        wish.port = try self.port("gossip-port", of: options, at: range)
+        wish.secondPort = try self.port("data-port", of: options, at: range)
+        wish.host = options.member("host").flatMap { $0.isText ? $0.text.string : nil }
+        wish.directory = options.member("data").flatMap { $0.isText ? $0.text.string : nil }
+        wish.isInsecure = options.member("insecure")?.isTruthy ?? false
+        if let token = options.member("token") {
+            do {
+                wish.token = try JoinToken(token.isText ? token.text.string : "")
+            } catch {
+                throw EvaluationError(.host(message: "\(error)"), at: range)
+            }
+        }
+        if let roles = options.member("roles") {
+            wish.roles = try self.roles(roles, at: range)
+        }
+        return wish
+    }
+
+    private func port(_ name: String, of options: Value, at range: SourceRange) throws(EvaluationError) -> Int? {
+        guard let port = options.member(name) else { return nil }
+        guard port.tag == .integer, (1...65_535).contains(port.integer) else {
+            throw self.invalid(.clusterJoin, ":\(name) must be from 1 to 65535", at: range)
+        }
+        return Int(port.integer)
+    }
+
+    private func roles(_ value: Value, at range: SourceRange) throws(EvaluationError) -> NodeRoles {
+        var roles: NodeRoles = []
+        for index in 0..<(value.tag == .list ? value.count : 0) {
+            let role = value.elements[index]
+            switch role.isText ? role.text.string : "" {
+            case "voter": roles.insert(.voter)
+            case "worker": roles.insert(.worker)
+            default: throw self.invalid(.clusterJoin, "a role is 'voter or 'worker", at: range)
+            }
+        }
+        return roles
+    }
+
+    // MARK: Files
+
+    /// Beside the program's working directory: that of the Raft node whose function is being called.
+    private func fileName(
+        _ arguments: ArraySlice<Value>,
+        _ builtin: Builtin,
+        at range: SourceRange
+    )
+        throws(EvaluationError) -> String
+    {
+        guard let given = arguments.first else {
+            return (self.forms.running.map { self.forms.raftNodes[$0].name } ?? "program") + ".json"
+        }
+        guard given.isText, given.count > 0 else {
+            throw self.invalid(builtin, "the file's name must be text", at: range)
+        }
+        let name = given.text.string
+        guard !GuardedPaths.include(name) else {
+            throw self.invalid(builtin, "'\(name)' is the node's own, which no program reaches", at: range)
+        }
+        return name
+    }
+
+    private func write(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) {
+        let name = try self.fileName(arguments.dropFirst(), .writeToDisk, at: range)
+        let text = try self.json(of: arguments[0], .writeToDisk, byteLimit: Self.fileBytesLimit, at: range)
+        do {
+            try WholeFile.write(text + [UInt8(ascii: "\n")], to: name)
+        } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: range)
+        }
+    }
+
+    private func readFile(
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        let name = try self.fileName(arguments[...], .readFromDisk, at: range)
+        do {
+            guard let text = try WholeFile.read(name, byteLimit: Self.fileBytesLimit) else { return .nil }
+            guard let copy = arena.makeText(.string, utf8: String(decoding: text, as: UTF8.self)) else {
+                throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
+            }
+            return try JSONReader.read(copy.text, in: &arena)
+        } catch let error as JSONError {
+            let message = "can't read '\(name)': it isn't what write-to-disk writes: \(error); restore or remove it"
+            throw EvaluationError(.host(message: message), at: range)
+        } catch let error as EvaluationError {
+            throw error
+        } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: range)
+        }
+    }
+}

@@ -1,0 +1,238 @@
+internal import ActorsCore
+internal import CoreTypes
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import FluentSyntax
+internal import Platform
+
+/// A lock that the program holds: whatever it changes meanwhile counts only if it does.
+struct HeldLock {
+    let name: String
+    let key: DataKey
+
+    /// The version of the lock's row.
+    let token: UInt64
+    let leaseMilliseconds: Int64
+
+    init(_ lock: DataReference, token: UInt64) {
+        (self.name, self.key) = (lock.name, DataPlace.lock(lock.name).dataKey)
+        (self.token, self.leaseMilliseconds) = (token, lock.leaseMilliseconds)
+    }
+
+    var lost: EvaluationError.Code {
+        let advice = "give it a longer :lease"
+        return .host(
+            message:
+                "the lock \(self.name) was lost: for \(self.leaseMilliseconds) ms its holder had changed nothing; \(advice)"
+        )
+    }
+}
+
+/// Queues and locks outside of transactions.
+extension DataBuiltins {
+    /// Leases the first item of a queue; nil where none comes.
+    mutating func leaseItem(
+        _ arguments: [Value],
+        of queue: DataReference,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        let key = DataPlace(queue: queue).dataKey
+        let lease = DataTransaction.Operation.lease(
+            key,
+            milliseconds: try arguments[1].milliseconds(atLeast: 1, for: .leaseItem, at: range),
+            attemptLimit: UInt16(queue.attemptLimit),
+            failures: DataPlace.failures(queue: queue.name).dataKey
+        )
+        let patience = try Self.patience(arguments.dropFirst(2), for: .leaseItem, at: range)
+        let calls = try self.calls(patience + queue.timeoutMilliseconds, at: range)
+        do throws(EvaluationError.Code) {
+            let found = try self.waitForItem(of: key, calls, patience) { host throws(EvaluationError.Code) in
+                try host.lease(lease, calls)
+            }
+            guard let found else { return .nil }
+            let value = try ValueCodec.value(of: found.content, in: &arena)
+            guard let item = LeasedItem.value(of: DataItem(found), holding: value, in: &arena) else {
+                throw .memoryLimit(bytes: Int64(arena.limitBytes))
+            }
+            return item
+        } catch {
+            throw EvaluationError(error, at: range)
+        }
+    }
+
+    private mutating func lease(
+        _ lease: DataTransaction.Operation,
+        _ calls: DataCalls
+    ) throws(EvaluationError.Code) -> QueueItem? {
+        repeat {
+            let outcome = try self.send([], [lease], calls)
+            guard case .done(_, let items) = outcome else { throw DataCalls.refusal(outcome) }
+            // An item whose answer was lost comes again when its time is over.
+            if let item = items.last { return item }
+        } while !calls.isOver
+        return nil
+    }
+
+    /// The `:wait` of a call, which may stand behind its arguments.
+    static func patience(
+        _ options: ArraySlice<Value>,
+        for builtin: Builtin,
+        at range: SourceRange
+    ) throws(EvaluationError) -> Int64 {
+        try options.first?.option("wait")?.milliseconds(atLeast: 0, for: builtin, at: range) ?? 0
+    }
+
+    /// Takes something as soon as a queue has an item, or gives up.
+    mutating func waitForItem<Item, Failure: Error>(
+        of key: DataKey,
+        _ calls: DataCalls,
+        _ patience: Int64,
+        _ take: (inout DataBuiltins) throws(Failure) -> Item?
+    ) throws(Failure) -> Item? {
+        let end = calls.log.now + .milliseconds(patience)
+        var watch: DataWatch?
+        defer { watch?.close() }
+        while true {
+            if let item = try take(&self) { return item }
+            let watching = watch ?? DataWatch(calls.log) { !$0.items(of: key, limit: 1).isEmpty }
+            watch = watching
+            repeat {
+                let now = calls.log.now
+                guard now < end, !calls.isCancelled() else { return nil }
+                watching.wait(atMost: Int64(((end - now) / .milliseconds(1)).rounded(.up)))
+            } while (try? calls.read(.firstItem(key, after: 0)) { try DataStore.items(from: $0) })?.elements.isEmpty
+                == true
+        }
+    }
+
+    /// - Returns: Whether the item was still with this program.
+    mutating func finishItem(
+        _ value: Value,
+        of queue: DataReference,
+        at range: SourceRange
+    ) throws(EvaluationError)
+        -> Bool
+    {
+        let item = try LeasedItem(value, at: range)
+        let key = DataPlace(queue: queue).dataKey
+        let calls = try self.calls(queue.timeoutMilliseconds, at: range)
+        do throws(EvaluationError.Code) {
+            let operation = DataTransaction.Operation.take(key, number: item.number, attempt: item.attempt)
+            if case .done = try self.send([], [operation], calls, answering: Value(true)) { return true }
+            return false
+        } catch {
+            throw EvaluationError(error, at: range)
+        }
+    }
+
+    // MARK: Locks
+
+    /// Has a transaction committed if this program still has its locks, which begin their time again.
+    ///
+    /// `value`: What the call under way comes to if the transaction counts; nil where that depends on its outcome.
+    mutating func send(
+        _ reads: [DataTransaction.Read],
+        _ operations: [DataTransaction.Operation],
+        _ calls: DataCalls,
+        answering value: Value? = nil
+    ) throws(EvaluationError.Code) -> DataOutcome {
+        let tokens = self.locks.map { DataTransaction.Read($0.key, version: $0.token) }
+        let renewals = self.locks.map {
+            DataTransaction.Operation.renew($0.key, milliseconds: $0.leaseMilliseconds)
+        }
+        let outcome = try self.commitOnce(tokens + reads, operations + renewals, calls, answering: value)
+        if case .conflict(let read) = outcome, read < tokens.count { throw self.locks[read].lost }
+        return outcome
+    }
+
+    private mutating func commitOnce(
+        _ reads: [DataTransaction.Read],
+        _ operations: [DataTransaction.Operation],
+        _ calls: DataCalls,
+        answering value: Value?
+    ) throws(EvaluationError.Code) -> DataOutcome {
+        var notes: [[UInt8]] = []
+        if let value { notes = self.journal.notes(for: value) }
+        let outcome = try self.context.openData().commit(
+            DataTransaction(reads: reads, operations: operations),
+            noting: notes,
+            by: calls
+        )
+        if case .done = outcome, !notes.isEmpty { self.journal.call = nil }
+        return outcome
+    }
+
+    /// Takes a lock or, with a second argument, gives it back; a run that goes on holds what the one before it did.
+    mutating func useLock(
+        _ lock: DataReference,
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        let isTaking = arguments.count == 1
+        // The transaction that took it wrote the note.
+        let token = self.journal.isReplaying ? self.journal.left.first?.version : nil
+        if token != nil, !isTaking { self.locks.removeAll { $0.name == lock.name } }
+        _ = try self.journal.performOnce(arguments, at: range, in: &arena) { _ throws(EvaluationError) in
+            if isTaking { try self.takeLock(lock, at: range) } else { try self.giveBack(lock, at: range) }
+            return .nil
+        }
+        if let token, isTaking { self.locks.append(HeldLock(lock, token: token)) }
+        return .nil
+    }
+
+    private mutating func takeLock(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
+        let key = DataPlace.lock(lock.name).dataKey
+        guard !self.locks.contains(where: { $0.key == key }) else {
+            let reason = "this program holds \(lock.name) already, and would wait for itself"
+            throw EvaluationError(.invalidArgument(operation: Builtin.withLock.name, reason: reason), at: range)
+        }
+        let calls = try self.calls(lock.timeoutMilliseconds, at: range)
+        do throws(EvaluationError.Code) {
+            let token = try self.takeLock(lock, key, calls)
+            self.locks.append(HeldLock(lock, token: token))
+        } catch {
+            throw EvaluationError(error, at: range)
+        }
+    }
+
+    private mutating func takeLock(
+        _ lock: DataReference,
+        _ key: DataKey,
+        _ calls: DataCalls
+    ) throws(EvaluationError.Code) -> UInt64 {
+        let holder = ValueCodec.encoding(ofText: self.context.source.name)
+        let isFree = DataTransaction.Read(key, version: 0)
+        var watch: DataWatch?
+        defer { watch?.close() }
+        while true {
+            let take = DataTransaction.Operation.set(key, holder, milliseconds: lock.leaseMilliseconds)
+            if case .done(let token, _) = try self.send([isFree], [take], calls, answering: Value.nil) { return token }
+            guard !calls.isOver else {
+                let reason =
+                    "others have held \(lock.name) for \(lock.timeoutMilliseconds) ms; try it later, or give it a longer :timeout"
+                throw .invalidArgument(operation: Builtin.withLock.name, reason: reason)
+            }
+            let watching = watch ?? DataWatch(calls.log) { $0[key] == nil }
+            watch = watching
+            watching.wait(atMost: calls.millisecondsLeft)
+        }
+    }
+
+    /// - Throws: Others may have had it, while the program did what only its holder may.
+    private mutating func giveBack(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
+        guard let place = self.locks.firstIndex(where: { $0.name == lock.name }) else { return }
+        let held = self.locks.remove(at: place)
+        let calls = try self.calls(lock.timeoutMilliseconds, at: range)
+        do throws(EvaluationError.Code) {
+            let token = DataTransaction.Read(held.key, version: held.token)
+            if case .conflict = try self.commitOnce([token], [.remove(held.key)], calls, answering: Value.nil) {
+                throw held.lost
+            }
+        } catch {
+            throw EvaluationError(error, at: range)
+        }
+    }
+}

@@ -1,0 +1,132 @@
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import FluentSyntax
+internal import Platform
+
+/// Records the calls of a job's top level, and replays them if the job restarts on another node.
+///
+/// A call that an earlier run has made returns its recorded result and has no effect
+/// (`docs/decisions/0080-programs-replay-their-journal.md`).
+///
+/// Isolation: the thread of the program.
+final class CallJournal {
+    private let context: ProgramContext
+
+    /// The entries of earlier runs that this run has not replayed yet.
+    private(set) var left: ArraySlice<ProgramJournal.Note> = []
+
+    /// False if the program is never restarted, and inside hooks, which run at different times in each run.
+    var isOn = false
+
+    /// The current call, until its entry has been submitted.
+    var call: CallNote.Fingerprint?
+
+    /// The error that ends this run after it has diverged from the journal.
+    private(set) var deviation: EvaluationError?
+
+    /// The entries of the open transaction, which are written together with it; nil outside a transaction.
+    private var transactionNotes: [[UInt8]]?
+    private var transactionNoteBytes = 0
+
+    init(context: ProgramContext) { self.context = context }
+
+    var isReplaying: Bool { self.isOn && !self.left.isEmpty }
+
+    private static var pauseMilliseconds: Int64 { 250 }
+
+    /// Takes the journal over, where the program is a job that has one.
+    func takeOver() throws(EvaluationError.Code) {
+        guard self.context.keepsData, case .cluster(let cluster) = self.context.options.actors else { return }
+        let writer = try self.context.openData()
+        self.left = try writer.takeOver(by: self.context.calls(writer))[...]
+        self.isOn = true
+        // A run that slept until another one had ended the job finds no journal, and is soon cancelled.
+        while !cluster.isOpen(cluster.job) {
+            if self.context.wasCancelled { throw .cancelled }
+            Wakeup().wait(milliseconds: Self.pauseMilliseconds)
+        }
+    }
+
+    /// Makes a call whose answer or effect another run must not have anew.
+    ///
+    /// `body` gives ``notes(for:)`` to the transaction that has its effect; any other outcome is noted here.
+    func performOnce(
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena,
+        _ body: (inout Arena) throws(EvaluationError) -> Value
+    ) throws(EvaluationError) -> Value {
+        guard self.isOn else { return try body(&arena) }
+        let call = CallNote.Fingerprint(arguments, at: range)
+        if let outcome = try self.recall(call, at: range) {
+            return try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
+                try outcome.value(arguments, in: &arena)
+            }
+        }
+        self.call = call
+        defer { self.call = nil }
+        do throws(EvaluationError) {
+            let value = try body(&arena)
+            try self.note(CallNote.Outcome(value), at: range)
+            return value
+        } catch {
+            if error.code != .cancelled { try self.note(.failure(error.code), at: range) }
+            throw error
+        }
+    }
+
+    /// What an earlier run was answered; nil where it didn't come so far.
+    func recall(
+        _ call: CallNote.Fingerprint,
+        at range: SourceRange
+    ) throws(EvaluationError) -> CallNote.Outcome? {
+        if let deviation = self.deviation { throw deviation }
+        guard let next = self.left.popFirst() else { return nil }
+        if let note = try? CallNote(next.content), note.call == call { return note.outcome }
+        let message =
+            "can't go on where the program was when its node was lost: it does something else here than it did then; "
+            + "nothing was done twice; let it depend on nothing that changes, such as results of jobs, and submit what is left"
+        let deviation = EvaluationError(.host(message: message), at: range)
+        self.deviation = deviation
+        throw deviation
+    }
+
+    /// The notes that say that the call under way came to this value.
+    func notes(for value: Value) -> [[UInt8]] {
+        guard let call = self.call else { return [] }
+        return (self.transactionNotes ?? []) + [CallNote(call, CallNote.Outcome(value)).encoded]
+    }
+
+    /// Notes the call under way, behind `earlier` ones, unless its transaction has.
+    func note(
+        _ outcome: @autoclosure () -> CallNote.Outcome,
+        behind earlier: [[UInt8]] = [],
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        guard let call = self.call.take() else { return }
+        let note = CallNote(call, outcome()).encoded
+        guard self.transactionNotes == nil else {
+            // Entries that exceed one page end the journal, so later ones are not needed.
+            guard self.transactionNoteBytes <= DataStore.contentBytesLimit else { return }
+            self.transactionNotes?.append(note)
+            self.transactionNoteBytes += note.count
+            return
+        }
+        let context = self.context
+        try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
+            let writer = try context.openData()
+            try writer.post([], noting: earlier + [note], isUrgent: false, by: context.calls(writer))
+        }
+    }
+
+    // MARK: Transactions
+
+    func beginTransaction() { (self.transactionNotes, self.transactionNoteBytes) = ([], 0) }
+
+    /// Discards the entries of an attempt that is retried.
+    func retryTransaction() { if self.transactionNotes != nil { self.beginTransaction() } }
+
+    /// Returns the entries of the last attempt.
+    func endTransaction() -> [[UInt8]] { self.transactionNotes.take() ?? [] }
+}

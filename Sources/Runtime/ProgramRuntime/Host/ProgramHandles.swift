@@ -1,0 +1,102 @@
+internal import Engine
+internal import FluentSyntax
+internal import JobPlan
+
+/// An object outside the machine to which a value of the program refers.
+enum ProgramHandle {
+    case definition(ProgramDefinition)
+    case connector(ConnectorCall)
+    case job(RunningJob)
+    /// The index in ``ClusterForms/raftNodes``.
+    case raftNode(Int)
+    case data(DataReference, ConnectorCall)
+}
+
+/// The handles of one evaluation of a program.
+///
+/// Isolation: the thread of the program.
+final class ProgramHandles {
+    private var handles: [ProgramHandle] = []
+
+    /// A program may name the same map, queue or lock many times, and each one gets a single handle.
+    private var dataHandles: [DataReference: Value] = [:]
+
+    func add(_ handle: ProgramHandle) -> Value {
+        self.handles.append(handle)
+        return Value(.handle, bits: UInt64(self.handles.count - 1))
+    }
+
+    /// Nil if the value is not a handle.
+    subscript(value: Value) -> ProgramHandle? {
+        value.tag == .handle && self.handles.indices.contains(Int(value.bits)) ? self.handles[Int(value.bits)] : nil
+    }
+
+    func makeConnector(
+        _ call: ConnectorEvaluation,
+        at range: SourceRange
+    ) throws(EvaluationError) -> Value {
+        var arguments: [Constant] = []
+        for value in call.arguments { arguments.append(try self.constant(of: value, in: call.name, at: range)) }
+        var options: [ConnectorOption] = []
+        for option in call.options {
+            options.append(
+                ConnectorOption(name: option.name, value: try self.constant(of: option.value, in: call.name, at: range))
+            )
+        }
+        let constructed = ConnectorCall(name: call.name, arguments: arguments, options: options, range: range)
+        guard let form = DataForm(rawValue: call.name) else { return self.add(.connector(constructed)) }
+        let reference = try DataReference(form, constructed)
+        if let known = self.dataHandles[reference] { return known }
+        let handle = Value(form, handle: Int(self.add(.data(reference, constructed)).bits))
+        self.dataHandles[reference] = handle
+        return handle
+    }
+
+    /// Nil where the value is something else.
+    func dataReference(_ value: Value) -> DataReference? {
+        guard value.dataForm != nil, case .data(let reference, _) = self.handles[Int(value.bits)] else { return nil }
+        return reference
+    }
+
+    private func constant(of value: Value, in name: String, at range: SourceRange) throws(EvaluationError) -> Constant {
+        switch value.tag {
+        case .nil: return .nil
+        case .boolean: return .boolean(value.bits != 0)
+        case .integer: return .integer(value.integer)
+        case .longInteger: return .longInteger(value.text.string)
+        case .float: return .float(value.float)
+        case .string: return .string(value.text.array)
+        case .symbol: return .symbol(value.text.string)
+        case .keyword: return .keyword(value.text.string)
+        case .list:
+            var elements: [Constant] = []
+            for index in 0..<value.count {
+                elements.append(try self.constant(of: value.elements[index], in: name, at: range))
+            }
+            return .list(elements)
+        case .map:
+            var entries: [ConstantEntry] = []
+            for index in 0..<value.count {
+                let key = try self.constant(of: value.pairs[2 * index], in: name, at: range)
+                let element = try self.constant(of: value.pairs[2 * index + 1], in: name, at: range)
+                entries.append(ConstantEntry(key, element))
+            }
+            return .map(entries)
+        case .handle:
+            if let constant = self.constant(ofHandle: Int(value.bits)) { return constant }
+        case .set, .function, .regex, .builtin, .stream: break
+        }
+        throw EvaluationError(
+            .typeMismatch(operation: name, expected: "text, numbers, lists or maps", found: value.tag.typeName),
+            at: range
+        )
+    }
+
+    func constant(ofHandle handle: Int) -> Constant? {
+        guard self.handles.indices.contains(handle) else { return nil }
+        switch self.handles[handle] {
+        case .connector(let call), .data(_, let call): return .connector(call)
+        default: return nil
+        }
+    }
+}

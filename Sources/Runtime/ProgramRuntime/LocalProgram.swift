@@ -1,0 +1,158 @@
+internal import ActorService
+package import ConnectorKit
+package import FluentSyntax
+package import JobExecution
+internal import JobPlan
+internal import JobsCore
+internal import Synchronization
+internal import WorkerService
+
+/// Runs a checked program with its jobs in this process.
+///
+/// Isolation: ``run()`` and ``plans()`` block the calling thread; ``cancel()`` may come from any thread.
+package final class LocalProgram: RunnableProgram {
+    private let program: Program
+    private let context: ProgramContext
+    private let definitions = Mutex<[ProgramDefinition]>([])
+
+    /// Prepares a run; the program's sources and sinks are looked up in `connectors`.
+    package init(
+        _ program: Program,
+        connectors: any ConnectorResolver,
+        options: RunOptions,
+        observer: any RunObserver
+    ) {
+        self.program = program
+        self.context = ProgramContext(
+            program: program,
+            options: options,
+            connectors: connectors,
+            observer: observer
+        )
+    }
+
+    /// Evaluates the program's forms in order.
+    package func run() -> RunOutcome {
+        let outcome = self.evaluate(runs: true)
+        defer {
+            self.context.data.close()
+            self.context.membership.end()
+        }
+        let hasFailed = if case .finished = outcome { false } else { true }
+        // What it sent before it failed was sent; its own failure says more than another one.
+        if hasFailed { try? self.context.flushData() }
+        self.context.actors.finish(self.context, hasFailed: hasFailed)
+        let failed = self.context.waitForAll()
+        // A stream that took its last checkpoint when it was stopped has lost nothing: it has finished.
+        if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }
+        guard case .finished = outcome, let failed else { return outcome }
+        // One that was cancelled has no reason.
+        let reason = failed.failure.isEmpty ? "" : ": \(failed.failure)"
+        return .failed("job \(failed.name) \(failed.state.rawValue)\(reason)")
+    }
+
+    private func evaluate(runs: Bool) -> RunOutcome {
+        if runs, let problem = self.program.submissionProblem(.error) { return .refused([problem]) }
+        do throws(ProgramProblem) {
+            if runs, let only = self.context.options.only { return try self.start(only) }
+            var evaluation = try ProgramEvaluation(self.program, context: self.context, isPlanning: !runs)
+            defer { self.definitions.withLock { $0 = evaluation.definitions } }
+            try evaluation.run()
+            if let problem = evaluation.unplanned { throw problem }
+            if runs {
+                try evaluation.submitOnlyJob()
+                try evaluation.serve()
+            }
+            return .finished
+        } catch {
+            switch error {
+            case .refused(let diagnostics): return .refused(diagnostics)
+            case .failed(let text): return .failed(text)
+            }
+        }
+    }
+
+    /// Starts a job that was defined where its program runs.
+    private func start(_ job: SubmittedJob) throws(ProgramProblem) -> RunOutcome {
+        do {
+            guard job.name != ActorPublication.jobName else {
+                try self.context.actors.publish(try ActorProgram(job.optionValues), in: self.context)
+                return .finished
+            }
+            let definition = try job.definition(in: self.program)
+            _ = try self.context.start(definition, at: definition.range)
+            return .finished
+        } catch let code as EvaluationError.Code {
+            throw .failed(code.message)
+        } catch let refusal as WorkerRefusal {
+            throw .failed(refusal.reason)
+        } catch {
+            throw .failed("\(error)")
+        }
+    }
+
+    /// Plans every job of the program without running any: definitions are evaluated, other forms aren't.
+    package func plans() -> Result<[ProgramPlan], ProgramProblem> {
+        switch self.evaluate(runs: false) {
+        case .finished, .cancelled:
+            self.checkedPlans()
+        case .failed(let text): .failure(.failed(text))
+        case .refused(let diagnostics): .failure(.refused(diagnostics))
+        }
+    }
+
+    /// Makes a simulation of each batch job of the program, and says which jobs can't be simulated, and why.
+    package func simulations() -> Result<(jobs: [JobSimulation], others: [String]), ProgramProblem> {
+        switch self.plans() {
+        case .failure(let problem): return .failure(problem)
+        case .success(let plans):
+            var jobs: [JobSimulation] = []
+            var others: [String] = []
+            let outputs = self.definitions.withLock { $0 }.compactMap(\.outputDirectory)
+            for plan in plans {
+                switch plan {
+                case .stream(let stream): others.append("\(stream.definition.name) is a stream, and isn't simulated")
+                case .job(let job):
+                    let input = FilePatterns(job.definition.input.settings(overwriting: false))
+                    guard input == nil || input?.without(directories: outputs) == input else {
+                        let name = job.definition.name
+                        others.append(
+                            "\(name) reads what another job writes, and isn't simulated: simulations write nothing"
+                        )
+                        continue
+                    }
+                    do {
+                        jobs.append(try JobSimulation(job, self.context))
+                    } catch {
+                        return .failure(.failed("\(job.definition.name): \(error.code.message)"))
+                    }
+                }
+            }
+            return .success((jobs, others))
+        }
+    }
+
+    /// The jobs that the program defines, without running any; those before one that fails.
+    package func evaluatedDefinitions() -> [ProgramDefinition] {
+        _ = self.evaluate(runs: false)
+        return self.definitions.withLock { $0 }
+    }
+
+    private func checkedPlans() -> Result<[ProgramPlan], ProgramProblem> {
+        let plans = self.definitions.withLock { $0 }.map { self.context.plan($0) }
+        let unset = plans.flatMap(\.unsetParameters).map { parameter in
+            let code = EvaluationError.Code.unsetParameter(name: parameter.name)
+            return Diagnostic(.error, code.name, code.message, at: parameter.range)
+        }
+        return unset.isEmpty ? .success(plans) : .failure(.refused(unset))
+    }
+
+    /// Stops the jobs that run; ``run()`` then answers `.cancelled`.
+    package func cancel() { self.context.cancel() }
+}
+
+/// Why a program can't be planned.
+package enum ProgramProblem: Error, Sendable {
+    case refused([Diagnostic])
+    case failed(String)
+}

@@ -1,0 +1,410 @@
+internal import ClusterCore
+internal import ClusterService
+package import ConnectorKit
+internal import CoreTypes
+internal import DataService
+internal import Engine
+internal import Environment
+package import FluentSyntax
+internal import JobPlan
+internal import JobsCore
+internal import JobExecution
+internal import Platform
+internal import Storage
+internal import Synchronization
+internal import Telemetry
+internal import WorkerService
+
+/// What all parts of a running program share.
+final class ProgramContext: Sendable {
+    private let program: Program
+    let options: RunOptions
+    let connectors: any ConnectorResolver
+    let observer: any RunObserver
+    let membership: ProgramMembership
+    let data: ProgramStorage
+    let actors: ProgramActors
+
+    /// The same for all jobs of the program, wherever they run.
+    let timeZones: TimeZones
+    private let jobs = Mutex<[RunningJob]>([])
+
+    /// Those of the program, once somebody has asked for them.
+    private let lambdas = Mutex<LambdaIndex?>(nil)
+    private let isCancelled = Atomic<Bool>(false)
+
+    init(
+        program: Program,
+        options: RunOptions,
+        connectors: any ConnectorResolver,
+        observer: any RunObserver
+    ) {
+        self.program = program
+        self.options = options
+        self.connectors = connectors
+        self.observer = observer
+        self.membership = ProgramMembership(options.access)
+        self.data = ProgramStorage(options) { observer.log(.warning, $0) }
+        self.actors = ProgramActors(sourceName: program.source.name)
+        self.timeZones = ProgramTimeZones.load(for: program, parameters: options.parameters)
+    }
+
+    var source: SourceFile { self.program.source }
+
+    var keepsData: Bool { self.program.keepsData }
+
+    /// Whether the program keeps by itself what a cluster would, and so is the only node.
+    var isClusterOfOne: Bool { self.membership.access == nil && self.keepsData && !self.program.joinsCluster }
+
+    var lambdaIndex: LambdaIndex {
+        self.lambdas.withLock { lambdas in
+            let known = lambdas ?? LambdaIndex(self.program)
+            lambdas = known
+            return known
+        }
+    }
+
+    /// Whether nothing that the program does is to be seen outside.
+    var isSimulated: Bool {
+        if case .simulated = self.options.actors { true } else { false }
+    }
+
+    var hasSubmitted: Bool { self.jobs.withLock { !$0.isEmpty } }
+
+    var wasCancelled: Bool { self.isCancelled.load(ordering: .acquiring) || !self.options.isWanted() }
+
+    /// Stops the jobs that run and any that are submitted later.
+    func cancel() {
+        self.isCancelled.store(true, ordering: .releasing)
+        for job in self.jobs.withLock({ $0 }) { job.cancel() }
+    }
+
+    /// Waits for every job; the first that failed, if any.
+    func waitForAll() -> JobSummary? {
+        let summaries = self.jobs.withLock { $0 }.map { $0.wait() }
+        return summaries.first { $0.state != .finished }
+    }
+
+    func plan(_ definition: ProgramDefinition) -> ProgramPlan {
+        switch definition {
+        case .job(let job): .job(self.plan(job))
+        case .stream(let stream): .stream(self.plan(stream))
+        }
+    }
+
+    func plan(_ definition: JobDefinition) -> PlannedJob {
+        PlannedJob(definition, options: self.planOptions(memoryBytes: definition.memoryBytes))
+    }
+
+    func plan(_ definition: StreamDefinition) -> StreamPlan {
+        StreamPlan(definition, options: self.planOptions(memoryBytes: definition.settings.memoryBytes))
+    }
+
+    private func planOptions(memoryBytes: Int64?) -> PlanOptions {
+        PlanOptions(
+            parallelism: self.threadCount,
+            memoryBytes: self.memoryBytes(memoryBytes),
+            tableBytes: self.options.tableBytes,
+            kernelsEnabled: self.options.kernelsEnabled,
+            parameters: self.options.parameters
+        )
+    }
+
+    /// What a job may take that says so much itself, or nothing.
+    func memoryBytes(_ own: Int64?) -> Int64 {
+        self.options.memoryBytes ?? own ?? Self.memoryStandardBytes * Int64(self.machineCount)
+    }
+
+    /// Of all processes together: none of them is without one.
+    var threadCount: Int {
+        max(
+            self.options.settings.parallelism ?? Processors.count * self.machineCount,
+            self.options.settings.workerCount ?? 1
+        )
+    }
+
+    /// On which jobs run.
+    private var machineCount: Int { self.options.cluster?.machineCount ?? 1 }
+
+    /// Half of what is available on a machine, when nobody says.
+    private static let memoryStandardBytes = max((AvailableMemory.bytes() ?? 2 << 30) / 2, 64 << 20)
+
+    /// What one record of a job may cost.
+    ///
+    /// All threads may work on a large record at once.
+    func recordLimits(memoryBytes: Int64) -> MachineLimits {
+        let part = max(Int(memoryBytes) / (4 * self.threadCount), Self.recordMemoryMinimum)
+        let standard = min(MachineLimits().memoryBytes, part)
+        return self.machineLimits(memoryBytes: standard)
+    }
+
+    /// What a machine may do that runs functions of the program, and knows of the world.
+    func machineLimits(memoryBytes: Int) -> MachineLimits {
+        var limits = MachineLimits(
+            steps: self.options.recordSteps,
+            memoryBytes: self.options.recordMemoryBytes ?? memoryBytes
+        )
+        limits.timeZones = self.timeZones
+        return limits
+    }
+
+    /// Bytes that a record may always cost, unless somebody says less.
+    private static let recordMemoryMinimum = 40 << 20
+
+    /// Has a job run, here or by the program's cluster.
+    func start(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+        if self.options.submitsJobs { return try self.submit(definition, at: range) }
+        return switch definition {
+        case .job(let job): try self.start(job, at: range)
+        case .stream(let stream): try self.start(stream, at: range)
+        }
+    }
+
+    private func submit(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+        guard let access = self.membership.access else {
+            throw EvaluationError(.host(message: "this program has no cluster that could run its jobs"), at: range)
+        }
+        let program: JobSubmission
+        do {
+            program = try JobSubmission(SubmittedJob(definition, self.lambdaIndex), self.source, self.options)
+        } catch {
+            throw EvaluationError(.host(message: "\(definition.name) can't be sent to a cluster: \(error)"), at: range)
+        }
+        let results: JobDefinition? = if case .job(let job) = definition { job } else { nil }
+        do {
+            let job = try ClusterJob(program, name: definition.name, isStream: results == nil, access: access)
+            return self.run(try RunningJob(definition.name, definition: results, job: job, observer: self.observer))
+        } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: range)
+        }
+    }
+
+    /// Plans, compiles and starts a job.
+    private func start(_ definition: JobDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+        let planned = self.plan(definition)
+        if let unset = planned.unsetParameters.first {
+            throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
+        }
+        let limits = self.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
+        let compiled = try self.compile(planned, limits)
+        let job = try self.makeJob(compiled, definition, limits: limits, at: range)
+        do {
+            return self.run(
+                try RunningJob(definition.name, definition: definition, job: job, observer: self.observer)
+            )
+        } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: range)
+        }
+    }
+
+    func compile(_ planned: PlannedJob, _ limits: MachineLimits) throws(EvaluationError) -> CompiledJob {
+        do {
+            return try CompiledJob(planned.graph, limits: limits, source: self.source)
+        } catch {
+            throw EvaluationError(.host(message: error.diagnostic.message), at: error.diagnostic.range)
+        }
+    }
+
+    /// How long a node's full disk holds a job up before it fails: somebody may be making room.
+    private static let spaceMilliseconds: Int64 = 60_000
+
+    /// A run of a compiled job, in this process or over several.
+    private func makeJob(
+        _ compiled: CompiledJob,
+        _ definition: JobDefinition,
+        limits: MachineLimits,
+        at range: SourceRange
+    ) throws(EvaluationError) -> any JobDriver {
+        let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
+        var endpoints = try self.endpoints(of: definition)
+        endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(of: compiled, processCount: 1)
+        let note: @Sendable (String) -> Void = { [observer] in
+            observer.log(.warning, "job \(definition.name): \($0)")
+        }
+        guard let processCount = self.options.settings.workerCount else {
+            return LocalJob(
+                id: id,
+                job: compiled,
+                endpoints: endpoints,
+                source: self.source,
+                threadCount: self.threadCount,
+                trace: self.options.trace,
+                note: note
+            )
+        }
+        var settings = DistributedJob.Settings()
+        settings.workerCount = processCount
+        if let cluster = self.options.cluster {
+            settings.host = cluster.host
+            settings.place = cluster.place
+            settings.security = cluster.security
+            let tickets = [endpoints.sink.ticket, endpoints.deadLetters?.ticket].compactMap(\.self)
+            settings.mayCommit = { cluster.mayCommit(tickets) }
+            settings.keepsOutput = cluster.keepsOutput
+            if let limit = cluster.restartLimit { settings.coordination.restartLimit = limit }
+        } else {
+            settings.outputDirectory = self.spillDirectory
+        }
+        var description = try self.description(
+            of: .job(definition),
+            memoryBytes: compiled.graph.memory.limitBytes,
+            limits: limits,
+            at: range
+        )
+        let input = self.locatedInput(of: definition, endpoints, readerCount: compiled.graph.stages[0].parallelism)
+        if let input { settings.places = input.places }
+        if self.options.cluster != nil { description.spaceMilliseconds = Self.spaceMilliseconds }
+        // Later ones may read what an earlier one writes, which is another text when the program runs again.
+        if self.hasSubmitted { description.outputKey = self.uuid() }
+        return DistributedJob(
+            id: id,
+            job: compiled,
+            endpoints: input.map { endpoints.reading($0.source) } ?? endpoints,
+            description: description,
+            settings: settings,
+            launcher: (input?.launcher ?? self.options.cluster?.launcher)?.tellingAllEnds
+                ?? ChildWorkerLauncher(scratchDirectory: self.spillDirectory),
+            trace: self.options.trace,
+            note: note
+        )
+    }
+
+    /// The input as the nodes of a cluster see it; nil where all see the same.
+    private func locatedInput(
+        of definition: JobDefinition,
+        _ endpoints: WorkerEndpoints,
+        readerCount: Int
+    ) -> LocatedInput? {
+        let earlier = self.jobs.withLock { $0 }.compactMap(\.definition)
+        return self.options.cluster?.files?(
+            definition.input.settings(overwriting: false),
+            endpoints.source,
+            earlier.compactMap { ProgramDefinition.job($0).outputDirectory },
+            readerCount
+        )
+    }
+
+    /// What worker processes are told of a job.
+    func description(
+        of definition: ProgramDefinition,
+        memoryBytes: Int64,
+        limits: MachineLimits,
+        at range: SourceRange
+    ) throws(EvaluationError) -> JobDescription {
+        try definition.checkHasNoPipe()
+        var description = JobDescription()
+        description.sourceName = self.source.name
+        description.source = self.source.bytes
+        description.jobName = definition.name
+        do {
+            description.optionValues = try SubmittedJob(definition, self.lambdaIndex).optionValues
+        } catch {
+            let message =
+                "job \(definition.name) can't be sent to worker processes: \(error); run it without --processes"
+            throw EvaluationError(.host(message: message), at: range)
+        }
+        description.parameters = self.options.parameters
+        description.timeZones = self.timeZones.data
+        description.parallelism = self.threadCount
+        description.memoryBytes = memoryBytes
+        description.tableBytes = self.options.tableBytes
+        description.kernelsEnabled = self.options.kernelsEnabled
+        description.recordSteps = limits.steps
+        description.recordMemoryBytes = limits.memoryBytes
+        let processCount = self.options.settings.workerCount ?? 1
+        description.threadCount = (self.threadCount + processCount - 1) / processCount
+        description.spillDirectory = self.spillDirectory
+        return description
+    }
+
+    /// Takes a job on that was started.
+    func run(_ running: RunningJob) -> RunningJob {
+        self.jobs.withLock { $0.append(running) }
+        if self.wasCancelled { running.cancel() }
+        return running
+    }
+
+    func endpoints(of definition: JobDefinition) throws(EvaluationError) -> WorkerEndpoints {
+        var deadLetters: (any Sink)?
+        if case .deadLetter(let call) = definition.onError { deadLetters = try self.sink(call) }
+        do {
+            let input = definition.input
+            return WorkerEndpoints(
+                source: try self.connectors.makeSource(input.settings(overwriting: false)),
+                sink: try self.sink(definition.output),
+                deadLetters: deadLetters,
+                spill: self.makeSpillStore()
+            )
+        } catch let error as ConnectorError {
+            throw EvaluationError(.host(message: error.message), at: definition.input.range)
+        } catch let error as EvaluationError {
+            throw error
+        } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: definition.input.range)
+        }
+    }
+
+    private func sink(_ call: ConnectorCall) throws(EvaluationError) -> any Sink {
+        do {
+            let isOwn = call.outputDirectory.map { JobOutput(directory: $0).isOf(self.options.ownOutputs) } ?? false
+            return try self.connectors.makeSink(
+                call.settings(overwriting: self.options.settings.overwritesOutput || isOwn)
+            )
+        } catch {
+            throw EvaluationError(.host(message: error.message), at: call.range)
+        }
+    }
+
+    /// Where a job puts what doesn't fit in memory.
+    func makeSpillStore() -> any SpillStore {
+        DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory)
+    }
+
+    /// Where a stream puts the states of keys that don't fit in memory.
+    func makeColdTier() -> any ColdTier {
+        RocksTier(scratch: LocalScratchSpace(), directory: self.spillDirectory)
+    }
+
+    /// Removes what runs that were killed have left of such states.
+    func removeLeftovers() { LocalScratchSpace().removeLeftovers(in: self.spillDirectory) }
+
+    var spillDirectory: String { self.options.spillDirectory ?? LocalScratchSpace.standardDirectory }
+
+    /// A random identifier in the form of RFC 9562, version 4.
+    func uuid() -> String { HostFunctions.uuid(self.options.entropy.next(), self.options.entropy.next()) }
+}
+
+extension JobSubmission {
+    /// One job of a program that runs in this process; what it takes doesn't depend on how often it is sent.
+    init(_ job: SubmittedJob, _ source: SourceFile, _ options: RunOptions) {
+        let entropy = SystemEntropy()
+        self.init(
+            name: source.name,
+            source: source.bytes,
+            parameters: options.parameters,
+            settings: options.settings,
+            key: IdempotencyKey(bytes: Array("\(entropy.next())-\(entropy.next())".utf8))
+        )
+        self.trace = options.trace?.context
+        self.job = job.name
+        self.optionValues = job.optionValues
+    }
+}
+
+extension ConnectorCall {
+    /// What the connector gets.
+    package func settings(overwriting: Bool) -> ConnectorSettings {
+        var options: [String: SettingValue] = [:]
+        for option in self.options {
+            guard option.name == "format", case .connector(let format) = option.value else {
+                options[option.name] = SettingValue(option.value)
+                continue
+            }
+            // `:format (csv :header true)` says what `:format 'csv :header true` says.
+            options[option.name] = .string(format.name)
+            for inner in format.options { options[inner.name] = SettingValue(inner.value) }
+        }
+        if overwriting, self.name == "distributed-path" { options["overwrite"] = .boolean(true) }
+        return ConnectorSettings(name: self.name, arguments: self.arguments.map { SettingValue($0) }, options: options)
+    }
+}

@@ -1,0 +1,305 @@
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobPlan
+internal import Platform
+
+/// Evaluates the top-level forms of a program, one after the other.
+struct ProgramEvaluation: ~Copyable {
+    private let context: ProgramContext
+    private let program: Program
+    private let forms: [TopLevelForm]
+
+    /// For each form whether it needs actors: others only define what they use.
+    private let needActors: [Bool]
+    private var machine: Machine<ProgramHost>
+    private(set) var definitions: [ProgramDefinition] = []
+
+    /// Why the first of the jobs isn't among them that only the running program can define.
+    private(set) var unplanned: ProgramProblem?
+
+    /// Actors and supervisors that run, and invariants that whoever simulates them has.
+    private var knownActorCount = 0
+    private var knownInvariantCount = 0
+
+    /// Globals that their functions use, and that weren't defined when they began.
+    private var lackedGlobals: Set<String> = []
+
+    /// Others that weren't defined then, and that they need if they turn out to be functions.
+    private var passedGlobals: Set<String> = []
+
+    /// Whether one of those has been defined since.
+    private var hasNewGlobals = false
+
+    /// Whether the program itself says when jobs are submitted.
+    private let submitsJobs: Bool
+
+    /// `isPlanning`: Only what it defines is evaluated, and has no effects.
+    init(_ program: Program, context: ProgramContext, isPlanning: Bool) throws(ProgramProblem) {
+        var compiler = ProgramCompiler()
+        do {
+            self.forms = try compiler.add(program)
+        } catch {
+            throw .refused([error.diagnostic])
+        }
+        self.needActors = program.needActors
+        self.program = program
+        self.context = context
+        self.submitsJobs = program.submitsJobs
+        self.machine = Machine(
+            program: compiler.finish(),
+            limits: context.machineLimits(memoryBytes: MachineLimits().memoryBytes),
+            host: ProgramHost(context: context, isPlanning: isPlanning)
+        )
+        self.machine.stop(when: { [context] in context.wasCancelled })
+    }
+
+    /// Evaluates the forms in order.
+    mutating func run() throws(ProgramProblem) {
+        let isPlanning = self.machine.host.isPlanning
+        if !isPlanning { try self.usingData { host throws(EvaluationError.Code) in try host.journal.takeOver() } }
+        for (place, form) in self.forms.enumerated() {
+            if self.context.wasCancelled { return }
+            switch form {
+            case .expression(let function, let isDefinition, let range):
+                guard !isPlanning || isDefinition else { continue }
+                if !isPlanning, self.needActors[place] { try self.startActors(before: range) }
+                try self.evaluate(function, isShown: self.context.options.showsValues && !isDefinition)
+                if case .define(let name, _) = self.program.forms[place].kind { self.noteDefinition(of: name) }
+                if !isPlanning { try self.answerEvents() }
+            case .job(let form, let options, let range):
+                do throws(ProgramProblem) {
+                    try self.define(form, options, at: range)
+                } catch {
+                    // It depends on what was left out; others may not.
+                    guard self.machine.host.hasLeftOut else { throw error }
+                    if self.unplanned == nil { self.unplanned = error }
+                }
+            }
+        }
+        // Others write to them, or earlier runs have.
+        guard !isPlanning else { return }
+        let end = self.context.source.bytes.count
+        try self.startActors(before: SourceRange(start: end, end: end))
+        if let deviation = self.machine.host.journal.deviation { throw self.problem(deviation) }
+        try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
+    }
+
+    /// Does something that belongs to no form.
+    private mutating func usingData(
+        _ body: (inout ProgramHost) throws(EvaluationError.Code) -> Void
+    ) throws(ProgramProblem) {
+        do throws(EvaluationError.Code) { try body(&self.machine.host) } catch {
+            if error != .cancelled { throw .failed(error.message) }
+        }
+    }
+
+    private mutating func noteDefinition(of name: String) {
+        let isFunction = self.passedGlobals.contains(name) && self.machine.global(name)?.isFunction == true
+        if isFunction || self.lackedGlobals.contains(name) { self.hasNewGlobals = true }
+    }
+
+    /// Has the actors run that the program has defined: by now their functions are defined as well.
+    private mutating func startActors(before range: SourceRange) throws(ProgramProblem) {
+        let defined = self.machine.host.actors.definedActors
+        let invariants = self.context.isSimulated ? self.machine.host.actors.definedInvariants : []
+        let hasMore =
+            defined.count > self.knownActorCount || invariants.count > self.knownInvariantCount
+            || self.hasNewGlobals
+        guard hasMore else { return }
+        (self.knownActorCount, self.knownInvariantCount) = (defined.count, invariants.count)
+        do {
+            let functions = self.machine.namedFunctions(of: self.program, before: range)
+            var definitions = [functions.definition]
+            for actor in defined {
+                definitions.append(
+                    try self.machine.actorDefinition(held: actor.options, name: actor.name, at: actor.range)
+                )
+            }
+            self.lackedGlobals = functions.lacked.union(definitions.flatMap(\.globalNames)).filter {
+                self.machine.global($0) == nil
+            }
+            self.passedGlobals = self.program.passedGlobalNames.filter {
+                self.machine.global($0) == nil && functions.definition.values[$0] == nil
+            }
+            self.hasNewGlobals = false
+            var conditions: [ActorInvariant] = []
+            for invariant in invariants {
+                conditions.append(
+                    try self.machine.invariant(held: invariant.options, name: invariant.name, at: invariant.range)
+                )
+            }
+            try self.context.actors.use(definitions, conditions, in: self.context)
+            if let local = self.context.actors.makeLocalActors() { self.machine.host.actors.localActors.append(local) }
+        } catch let error as EvaluationError {
+            throw self.problem(error)
+        } catch let error as CompilationError {
+            throw .refused([error.diagnostic])
+        } catch let code as EvaluationError.Code {
+            if code != .cancelled { throw .failed("can't run the program's actors: \(code.message)") }
+        } catch {
+            throw .failed("can't run the program's actors: \(error)")
+        }
+    }
+
+    private mutating func evaluate(_ function: FunctionIndex, isShown: Bool) throws(ProgramProblem) {
+        do {
+            self.machine.beginForm()
+            let value = try self.machine.call(function)
+            if isShown { self.machine.host.show(value) }
+        } catch {
+            // Nothing went wrong, and no other form is evaluated.
+            if error.code == .cancelled, self.context.wasCancelled { return }
+            // What was left out has no value, nor has what is made of it.
+            if self.machine.host.hasLeftOut { return }
+            throw self.problem(error)
+        }
+    }
+
+    private mutating func define(
+        _ form: JobForm,
+        _ options: [TopLevelForm.JobOption],
+        at range: SourceRange
+    ) throws(ProgramProblem) {
+        var values: [String: Constant] = [:]
+        for option in options {
+            do {
+                self.machine.beginForm()
+                let value = try self.machine.call(option.value)
+                values[option.name] = try self.machine.export(value, at: range)
+            } catch {
+                throw self.problem(error)
+            }
+        }
+        do {
+            let definition: ProgramDefinition =
+                form.kind.isStream
+                ? .stream(try StreamDefinition(form: form, values: values, range: range))
+                : .job(try JobDefinition(form: form, values: values, range: range))
+            self.definitions.append(definition)
+            let handle = self.machine.host.handles.add(.definition(definition))
+            self.machine.setGlobal(form.name, to: handle)
+        } catch {
+            throw .refused(error.problems)
+        }
+    }
+
+    /// A program that defines one job and submits none means that one; one that has decided not to submit it doesn't.
+    mutating func submitOnlyJob() throws(ProgramProblem) {
+        guard !self.submitsJobs, !self.context.hasSubmitted, !self.context.wasCancelled, !self.context.isSimulated
+        else { return }
+        guard let only = self.definitions.first, self.definitions.count == 1 else { return }
+        do {
+            _ = try self.context.start(only, at: only.range)
+        } catch {
+            throw self.problem(error)
+        }
+    }
+
+    // MARK: The cluster
+
+    private static let lookMilliseconds: Int64 = 250
+
+    /// Goes on for as long as the program may hear of nodes, or of changes to maps.
+    mutating func serve() throws(ProgramProblem) {
+        guard !self.machine.host.cluster.forms.hooks.isEmpty || !self.machine.host.data.watches.isEmpty else { return }
+        while !self.context.wasCancelled {
+            // Asked first: what actors did last is among the events then.
+            let isOver =
+                self.machine.host.cluster.forms.hooks.isEmpty && self.context.actors.leaveDataAlone(self.context)
+            self.machine.host.cluster.lookAtNodes()
+            guard try !self.answerEvents() else { continue }
+            try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
+            if isOver { return }
+            self.waitForEvents()
+        }
+    }
+
+    private func waitForEvents() {
+        guard let seen = self.machine.host.data.watches.map(\.seen).min(), let log = try? self.context.openData().log
+        else {
+            return Wakeup().wait(milliseconds: Self.lookMilliseconds)
+        }
+        let watch = DataWatch(log) { $0.mapsVersion > seen }
+        watch.wait(atMost: Self.lookMilliseconds)
+        watch.close()
+    }
+
+    /// - Returns: Whether there were any.
+    private mutating func answerChanges(_ number: Int) throws(EvaluationError) -> Bool {
+        var watch = self.machine.host.data.watches[number]
+        let range = watch.range
+        let changes = try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in try watch.next() }
+        self.machine.host.data.watches[number] = watch
+        for (place, change) in changes.enumerated() {
+            self.machine.beginForm()
+            _ = try self.machine.call(held: watch.function, stored: [Array(change.key.key), change.value], at: range)
+            guard changes.dropFirst(place + 1).first?.version != change.version else { continue }
+            try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in try watch.note(change.version)
+            }
+        }
+        return !changes.isEmpty
+    }
+
+    /// Calls the functions that the program gave for what has happened.
+    ///
+    /// - Returns: Whether a watched map has changed.
+    @discardableResult private mutating func answerEvents() throws(ProgramProblem) -> Bool {
+        let wasOn = exchange(&self.machine.host.journal.isOn, with: false)
+        defer { self.machine.host.journal.isOn = wasOn }
+        do {
+            while let event = self.machine.host.cluster.forms.takeEvent() {
+                self.machine.beginForm()
+                try self.answer(event)
+                self.machine.host.cluster.forms.running = nil
+            }
+            var hasChanges = false
+            for number in self.machine.host.data.watches.indices {
+                hasChanges = try self.answerChanges(number) || hasChanges
+            }
+            return hasChanges
+        } catch {
+            if error.code == .cancelled, self.context.wasCancelled { return false }
+            throw self.problem(error)
+        }
+    }
+
+    private mutating func answer(_ event: ClusterForms.Event) throws(EvaluationError) {
+        switch event {
+        case .defined(let index):
+            try self.machine.host.cluster.make(index)
+            let node = self.machine.host.cluster.forms.raftNodes[index]
+            guard node.restoresState, let options = node.options, try self.machine.host.cluster.isNew(index) else {
+                return
+            }
+            self.machine.host.cluster.forms.running = index
+            let state = try self.machine.call(held: options, member: "restore", at: node.range)
+            if let state { try self.machine.host.cluster.restore(state, in: index) }
+        case .changed(let index):
+            let node = self.machine.host.cluster.forms.raftNodes[index]
+            guard let options = node.options else { return }
+            let state = try self.machine.host.cluster.state(of: index) ?? Array("{}".utf8)
+            self.machine.host.cluster.forms.running = index
+            _ = try self.machine.call(held: options, member: "persist", [state], at: node.range)
+        case .moved(let hook, let node):
+            _ = try self.machine.call(held: hook.function, [ClusterBuiltins.json(node)], at: hook.range)
+        }
+    }
+
+    /// What is wrong with the command line, or what people read: a job that failed has said where already.
+    private func problem(_ error: EvaluationError) -> ProgramProblem {
+        if error == self.machine.host.jobs.failure { return .failed(error.code.message) }
+        if case .unsetParameter = error.code { return .refused([error.diagnostic]) }
+        let message = error.code.message(evaluating: "this top-level form")
+        let diagnostic = Diagnostic(.error, error.code.name, message, at: error.range)
+        return .failed(DiagnosticRenderer(source: self.context.source).text(diagnostic))
+    }
+}
+
+extension EvaluationError {
+    fileprivate var diagnostic: Diagnostic {
+        Diagnostic(.error, self.code.name, self.code.message, at: self.range)
+    }
+}

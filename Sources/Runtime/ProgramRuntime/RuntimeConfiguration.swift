@@ -1,0 +1,18 @@
+package import ConnectorKit
+package import FluentSyntax
+import JobsCore
+
+/// The connectors that this binary offers to programs.
+package struct RuntimeConfiguration: Sendable {
+    /// The connectors, with the settings that a program's parameters give.
+    package var connectors: @Sendable (_ parameters: [String: String]) -> any ConnectorResolver
+    package var checking: any ConnectorChecking & Sendable
+
+    package init(
+        connectors: @escaping @Sendable ([String: String]) -> any ConnectorResolver,
+        checking: any ConnectorChecking & Sendable
+    ) {
+        self.connectors = connectors
+        self.checking = checking
+    }
+}

@@ -1,0 +1,219 @@
+internal import ActorsCore
+internal import ClusterCore
+package import ClusterService
+package import CoreTypes
+package import DataCore
+package import DataService
+package import Engine
+package import Environment
+internal import Platform
+internal import Synchronization
+package import Telemetry
+
+/// Runs this node's share of the actors of every program whose job has not ended.
+///
+/// Isolation: any thread.
+package final class ActorNodeService: NodeService, DataFollower {
+    package typealias Compiler = @Sendable (ActorProgram) throws -> (actors: CompiledActors, limits: MachineLimits)
+
+    private struct State {
+        /// What the cluster has of programs with actors, by their names.
+        var programs: [String: DataStore.Row] = [:]
+
+        /// The newest entry of the log that was looked at; nil before the first.
+        var seen: UInt64?
+
+        /// Jobs that haven't ended.
+        var jobs: Set<UInt64> = []
+
+        /// That of ``DataPlaces``, and when this node first had a share of the work in it.
+        var life: UInt64?
+        var arrival: Duration?
+    }
+
+    private struct Host {
+        let job: UInt64
+
+        /// What actors have in memory ends with it: their watchers have heard so, and others have begun in their place.
+        let life: UInt64?
+
+        /// Of the row that it runs.
+        let version: UInt64
+
+        /// Nil where this node can't run it.
+        let system: ActorSystem?
+    }
+
+    private let node: ClusterNode
+    private let data: ClusterDataLog
+    private let compile: Compiler
+    private let recorder: SpanRecorder
+    private let output: @Sendable (ActorStep.Line, _ job: UInt64) -> Void
+    private let state = Mutex(State())
+    private let clock = SystemMonotonicClock()
+
+    /// Programs that a node finds within so long after its arrival may be older than that.
+    private static let catchingUp = Duration.seconds(10)
+
+    /// By the names of programs; changed on the thread alone.
+    private let hosts = Mutex<[String: Host]>([:])
+    private let thread: WorkThread
+
+    /// `output` receives what the actors of a job print and log.
+    package init(
+        node: ClusterNode,
+        data: ClusterDataLog,
+        recorder: SpanRecorder,
+        compile: @escaping Compiler,
+        output: @escaping @Sendable (ActorStep.Line, _ job: UInt64) -> Void
+    ) throws(EnvironmentError) {
+        self.node = node
+        self.data = data
+        self.compile = compile
+        self.recorder = recorder
+        self.output = output
+        self.thread = try WorkThread(name: "weir-actors")
+        data.add(self)
+        // Released nodes address actor messages to the kind of the store, which sends none of its own.
+        node.post { $0.attach(self, observing: nil, receiving: .data) }
+    }
+
+    /// Stops the actors of this node.
+    ///
+    /// Other nodes take them over.
+    package func stop() {
+        self.data.remove(self)
+        self.thread.close()
+        let hosts = self.hosts.withLock { hosts in
+            defer { hosts = [:] }
+            return hosts
+        }
+        for host in hosts.values { host.system?.close() }
+    }
+
+    /// Sets the jobs that have not ended.
+    package func follow(_ jobs: Set<UInt64>) {
+        let isNews = self.state.withLock { state in
+            defer { state.jobs = jobs }
+            return state.jobs != jobs
+        }
+        if isNews { self.thread.post { [weak self] in self?.look() } }
+    }
+
+    package func changed(_ store: DataStore, _ places: DataPlaces) {
+        let hasNews = self.state.withLock { state in
+            let isAnotherLife = exchange(&state.life, with: places.life) != places.life
+            if isAnotherLife { state.arrival = nil }
+            if state.arrival == nil, places.all.contains(places.itself) { state.arrival = self.clock.now }
+            let changes = state.seen.flatMap { store.changes.after($0) }
+            state.seen = store.changes.newest
+            var keys: [DataKey] = []
+            if let changes {
+                for case .row(let key) in changes where key.space == ActorProgram.space { keys.append(key) }
+            } else {
+                state.programs = [:]
+                keys = store.keys(in: ActorProgram.space, prefix: [])
+            }
+            for key in keys { state.programs[String(decoding: key.key, as: UTF8.self)] = store[key] }
+            return changes == nil || !keys.isEmpty || isAnotherLife
+        }
+        guard hasNews else { return }
+        // Before their systems see the same change.
+        let versions = self.state.withLock { $0.programs.mapValues(\.version) }
+        for (name, host) in self.hosts.withLock({ $0 }) {
+            host.system?.expect(version: host.life == places.life ? versions[name] ?? 0 : .max)
+        }
+        self.thread.post { [weak self] in self?.look() }
+    }
+
+    package func received(_ message: [UInt8], from node: ReplicaID) {
+        guard let (program, typeCount, frame) = ActorFrame.read(message) else { return }
+        guard let host = self.hosts.withLock({ $0[program] }), host.life == self.state.withLock({ $0.life }) else {
+            return
+        }
+        host.system?.transients?.receive(frame, typeCount: typeCount, from: node.node)
+    }
+
+    package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
+        guard let question = TransientSurvey.Question(question) else { return answer([]) }
+        let hosts = self.hosts.withLock { $0 }.filter { question.program == nil || $0.key == question.program }
+        let systems = hosts.values.compactMap { $0.system?.transients }
+        guard !systems.isEmpty else { return answer([]) }
+        self.thread.post {
+            var survey = TransientSurvey()
+            for system in systems { survey.add(system.survey(question)) }
+            answer(survey.encoded)
+        }
+    }
+
+    package func count(into metrics: inout NodeMetrics) {
+        let all = self.hosts.withLock { $0 }.compactMapValues { $0.system?.figures }.sorted { $0.key < $1.key }
+        func add(_ name: String, _ help: String, _ kind: NodeMetrics.Kind, _ figure: (ActorFigures) -> Int) {
+            metrics.add(name, help, kind, all.map { (NodeMetrics.labels([("program", $0.key)]), figure($0.value)) })
+        }
+        add("actor_messages_total", "Messages that actors were given here.", .counter, \.messageCount)
+        add("actor_failures_total", "Messages that failed, or that no clause took.", .counter, \.refusalCount)
+        add("actor_conflicts_total", "Turns that ran again as others were faster.", .counter, \.conflictCount)
+        add("actors_active", "Actors of this node that have messages.", .gauge, \.activeCount)
+    }
+
+    /// Begins and ends what is to run here.
+    private func look() {
+        let (life, programs, jobs) = self.state.withLock { ($0.life, $0.programs, $0.jobs) }
+        let wanted = programs.compactMapValues { row in
+            (try? ActorProgram(row.value)).flatMap { program in
+                life != nil && jobs.contains(program.job) ? (version: row.version, program: program) : nil
+            }
+        }
+        var hosts = self.hosts.withLock { $0 }
+        for (name, host) in hosts where wanted[name]?.program.job != host.job || host.life != life {
+            host.system?.close()
+            hosts[name] = nil
+        }
+        for (name, (version, program)) in wanted where hosts[name]?.version != version {
+            let system = self.run(program, version, called: name, after: hosts[name]?.system)
+            hosts[name] = Host(job: program.job, life: life, version: version, system: system)
+        }
+        self.hosts.withLock { [hosts] in $0 = hosts }
+    }
+
+    /// `earlier`: What runs the actors that the program had before.
+    private func run(
+        _ program: ActorProgram,
+        _ version: UInt64,
+        called name: String,
+        after earlier: ActorSystem?
+    ) -> ActorSystem? {
+        do {
+            let (actors, limits) = try self.compile(program)
+            var surroundings = ActorSurroundings { [output = self.output, job = program.job] in output($0, job) }
+            surroundings.recorder = self.recorder
+            surroundings.directory = self.node.configuration.directory
+            surroundings.isLate =
+                self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true
+            surroundings.transmit = { [node = self.node] frame, number in
+                node.post { node in
+                    if let id = node.directory.nodes[number]?.id { node.tell(frame, to: id, of: .data) }
+                }
+            }
+            let system =
+                try earlier
+                ?? ActorSystem(
+                    program: name,
+                    log: self.data,
+                    threadCount: Processors.count,
+                    limits: limits,
+                    surroundings: surroundings
+                )
+            do { try system.use(actors, version: version) } catch {
+                system.close()
+                throw error
+            }
+            return system
+        } catch {
+            self.node.note("can't run the actors of \(name) here: \(error); run the same weir on all nodes")
+            earlier?.close()
+            return nil
+        }
+    }
+}

@@ -1,0 +1,48 @@
+/// Every kind of space in the transactional store.
+///
+/// A space is named by the raw value of its kind, followed by the name of its owner if it has one. The names are
+/// stored on disk, so a raw value never changes.
+package enum KeySpace: String, CaseIterable, Sendable {
+    // One space for each map, queue or lock.
+    case map = "map:"
+    case queue = "queue:"
+    /// The items of a queue that have used up their delivery attempts.
+    case queueFailures = "failures:"
+    case lock = "lock:"
+
+    // One space for the actors of each program.
+    /// The states and mailboxes of durable actors.
+    case actors = "actor:"
+    case deadLetters = "dead:"
+    /// The values that `distribute-state` has published.
+    case actorCopies = "copy:"
+    /// The recent restarts of each supervisor.
+    case supervisors = "super:"
+    /// The nodes on which actors were explicitly placed.
+    case actorPlacements = "place:"
+    /// The notices that are delivered if the node of a transient actor is lost.
+    case failureNotices = "will:"
+
+    /// One space for each job, named by its number.
+    case journal = "journal-"
+
+    // One space for the whole cluster.
+    /// The definitions of the actors of each program.
+    case programs = "program"
+    /// The replies of actors that callers have not collected.
+    case replies = "answer"
+    /// The journal heads of writers that are not jobs.
+    case clients = "client"
+    /// The outcomes of HTTP requests with an idempotency key.
+    case requests = "request"
+
+    /// The kinds that together hold the actors of a program.
+    package static let ofActors: [KeySpace] = [
+        .actors, .deadLetters, .actorCopies, .supervisors, .actorPlacements, .failureNotices,
+    ]
+
+    /// The name of the space of this kind that belongs to `owner`.
+    package func name(of owner: String) -> String { self.rawValue + owner }
+
+    package func contains(_ space: String) -> Bool { space.hasPrefix(self.rawValue) }
+}

@@ -1,0 +1,119 @@
+package import ClusterService
+package import DataCore
+package import FluentSyntax
+internal import Platform
+
+/// Asks for exact data, and has them changed, for the thread of a program: what fails for now is tried again for a while.
+package struct DataCalls {
+    package let log: any DataLog
+    package let timeoutMilliseconds: Int64
+    package let isCancelled: @Sendable () -> Bool
+    private let deadline: Duration
+
+    /// Whether errors that are not transient are retried too, for a caller that must not give up.
+    var retriesAllErrors = false
+
+    private static let pauseMilliseconds: Int64 = 50
+
+    /// A year: for what waits as long as the program is wanted.
+    package static let unlimited: Int64 = 366 * 86_400_000
+
+    package init(
+        _ log: any DataLog,
+        timeoutMilliseconds: Int64 = DataCalls.unlimited,
+        isCancelled: @escaping @Sendable () -> Bool
+    ) {
+        self.log = log
+        self.timeoutMilliseconds = timeoutMilliseconds
+        self.isCancelled = isCancelled
+        self.deadline = log.now + .milliseconds(timeoutMilliseconds)
+    }
+
+    package var isOver: Bool { self.log.now >= self.deadline }
+    package var millisecondsLeft: Int64 {
+        Int64(max(0, (self.deadline - self.log.now) / .milliseconds(1)).rounded(.up))
+    }
+
+    package static let unreadable = EvaluationError.Code.host(
+        message: "can't read the answer of the cluster: run the same weir everywhere"
+    )
+
+    package static let doubt = EvaluationError.Code.host(
+        message:
+            "can't say whether it was done: the cluster hasn't answered in time; it counts once or not at all, so read "
+            + "before you write again; a longer :timeout, and all nodes in --server, outlast the loss of one"
+    )
+
+    /// Why a transaction that can't conflict wasn't done.
+    package static func refusal(_ outcome: DataOutcome) -> EvaluationError.Code {
+        guard outcome == .full else { return self.unreadable }
+        return .host(
+            message: "can't write: a map, a queue or the actors of a program may take 1 GiB, and all together 8 GiB; "
+                + "remove something, give entries a :ttl, or send no faster than actors work"
+        )
+    }
+
+    package func row(_ key: DataKey) throws(EvaluationError.Code) -> DataStore.Row? {
+        try self.read(.row(key)) { try DataStore.row(from: $0) }
+    }
+
+    /// The rows of a space whose keys begin so, in no certain order; a page at a time is of one moment.
+    package func rows(
+        in space: String,
+        prefix: [UInt8] = []
+    ) throws(EvaluationError.Code) -> [(key: DataKey, row: DataStore.Row)] {
+        try self.pages({ .rows(space: space, prefix: prefix, after: $0?.key) }, { try DataStore.rows(from: $0) })
+    }
+
+    /// The queues of a space that have free items.
+    package func queues(in space: String) throws(EvaluationError.Code) -> [DataKey] {
+        try self.pages({ .queues(space: space, after: $0) }, { try DataStore.queues(from: $0) })
+    }
+
+    private func pages<Element>(
+        _ query: (_ last: Element?) -> DataQuery,
+        _ read: ([UInt8]) throws -> DataPage<Element>
+    ) throws(EvaluationError.Code) -> [Element] {
+        var found: [Element] = []
+        while true {
+            let page = try self.read(query(found.last), read)
+            found += page.elements
+            if page.isLast || page.elements.isEmpty { return found }
+        }
+    }
+
+    /// The answer to a question.
+    package func read<Answer>(
+        _ query: DataQuery,
+        _ read: ([UInt8]) throws -> Answer
+    ) throws(EvaluationError.Code) -> Answer {
+        let answer = try self.asking { () throws(ClusterError) in try self.log.askAndWait(query) }
+        do { return try read(answer) } catch { throw Self.unreadable }
+    }
+
+    /// Has a transaction carried out; where an answer is lost, it is sent again.
+    ///
+    /// - Returns: What the last copy came to.
+    package func commit(_ transaction: DataTransaction) throws(EvaluationError.Code) -> DataOutcome {
+        try self.asking { () throws(ClusterError) in try self.log.commitAndWait(transaction) }
+    }
+
+    /// Whether a request that failed with this error is sent again.
+    package func retries(_ error: ClusterError) -> Bool { (error.isTransient || self.retriesAllErrors) && !self.isOver }
+
+    /// Retries `body` after a transient error, so it must be idempotent.
+    package func asking<Answer>(_ body: () throws(ClusterError) -> Answer) throws(EvaluationError.Code) -> Answer {
+        var isInDoubt = false
+        while true {
+            if self.isCancelled() { throw .cancelled }
+            do throws(ClusterError) { return try body() } catch {
+                // Once it may have been done, no other failure says that it wasn't.
+                isInDoubt = isInDoubt || error == .unknownOutcome
+                guard self.retries(error) else {
+                    throw isInDoubt ? Self.doubt : .host(message: error.description)
+                }
+                Wakeup().wait(milliseconds: Self.pauseMilliseconds)
+            }
+        }
+    }
+}

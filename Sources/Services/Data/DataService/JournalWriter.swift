@@ -1,0 +1,273 @@
+internal import ClusterService
+package import DataCore
+package import Environment
+package import FluentSyntax
+internal import Platform
+internal import Synchronization
+
+/// Writes to the store in order and exactly once, for a program's top level and for transient actors.
+///
+/// Isolation: one thread calls the functions that wait, and any thread may call ``enqueue(_:)``. The writer's own
+/// thread writes the backlog.
+package final class JournalWriter: Sendable {
+    /// What the writer does after the store has refused a write of the backlog permanently.
+    package enum RefusalPolicy: Sendable {
+        /// It writes nothing more, and the next call throws the error.
+        case stop
+        /// It reports the loss and continues, because no caller is waiting and later writes are independent.
+        case skip
+    }
+
+    package enum Warning: Sendable {
+        /// The store is full. The writer retries until there is space.
+        case storeFull
+        /// The journal has exceeded its size limit, so the program can no longer be replayed.
+        case journalFull
+        /// The writer has discarded a refused transaction under ``RefusalPolicy/skip``.
+        case discarded(operationCount: Int, reason: String)
+    }
+
+    private struct State {
+        var journal: ProgramJournal?
+        var backlog = WriteBacklog()
+        var isWriting = false
+
+        /// Why nothing more is written.
+        var failure: EvaluationError.Code?
+    }
+
+    package let log: any DataLog
+    private let state: Mutex<State>
+    private let thread: WorkThread?
+    private let progress = Wakeup()
+    private let policy: RefusalPolicy
+    private let warn: @Sendable (Warning) -> Void
+    private let bytes = Atomic(0)
+
+    private static let pauseMilliseconds: Int64 = 100
+
+    /// `journal`: Nil for a log that answers at once, and ends with the program.
+    package init(
+        _ log: any DataLog,
+        journal: ProgramJournal?,
+        onRefusal policy: RefusalPolicy,
+        warn: @escaping @Sendable (Warning) -> Void
+    ) throws(EnvironmentError) {
+        self.log = log
+        self.policy = policy
+        self.warn = warn
+        self.state = Mutex(State(journal: journal))
+        self.thread = journal == nil ? nil : try WorkThread(name: "weir-journal")
+    }
+
+    /// What wasn't flushed is lost.
+    package func close() {
+        self.state.withLock { $0.failure = .cancelled }
+        self.thread?.close()
+    }
+
+    /// A copy of the data that has this version has all that was written.
+    package var version: UInt64 { self.state.withLock { $0.journal?.version ?? 0 } }
+
+    /// The memory taken by writes that the store has not acknowledged.
+    package var pendingBytes: Int { self.bytes.load(ordering: .sequentiallyConsistent) }
+
+    // MARK: Taking over
+
+    /// Shuts earlier runs of the job out, and reads their notes.
+    package func takeOver(by calls: DataCalls) throws(EvaluationError.Code) -> [ProgramJournal.Note] {
+        guard var journal = self.state.withLock({ $0.journal }) else { return [] }
+        claiming: while true {
+            let row = try calls.row(journal.key)
+            let claim = try Self.passing { () throws(ProgramJournal.Obstacle) in try journal.claim(row) }
+            switch try calls.commit(claim) {
+            case .done(let version, _):
+                journal.committed(as: version)
+                break claiming
+            case .conflict: continue
+            case let outcome: throw DataCalls.refusal(outcome)
+            }
+        }
+        self.state.withLock { $0.journal = journal }
+        var notes: [ProgramJournal.Note] = []
+        var last: UInt64 = 0
+        while true {
+            let pages = try calls.read(.items(journal.key, after: last)) { try DataStore.items(from: $0) }
+            for page in pages.elements {
+                try Self.passing { () throws(ProgramJournal.Obstacle) in try ProgramJournal.read(page, into: &notes) }
+                last = page.number
+            }
+            if pages.isLast { return notes }
+        }
+    }
+
+    private static func passing<Result>(
+        _ body: () throws(ProgramJournal.Obstacle) -> Result
+    ) throws(EvaluationError.Code) -> Result {
+        do throws(ProgramJournal.Obstacle) { return try body() } catch {
+            guard error == .incomplete else { throw .host(message: "another node goes on with the program") }
+            throw .host(
+                message:
+                    "can't go on where the program was when its node was lost: it had done more than its journal keeps; "
+                    + "nothing was done twice; submit what is left, and let actors do work that has no end"
+            )
+        }
+    }
+
+    // MARK: Writing
+
+    /// Has something written that can't conflict; waits only where the log is far behind.
+    ///
+    /// `isUrgent`: False where it may go with whatever is written next.
+    package func post(
+        _ operations: [DataTransaction.Operation],
+        noting notes: [[UInt8]] = [],
+        isUrgent: Bool,
+        by calls: DataCalls
+    ) throws(EvaluationError.Code) {
+        guard self.thread != nil else {
+            let outcome = try calls.commit(DataTransaction(operations: operations))
+            guard case .done = outcome else { throw DataCalls.refusal(outcome) }
+            return
+        }
+        // What a run does on its way out is nothing that the next one will do.
+        if calls.isCancelled() { throw .cancelled }
+        try self.wait(calls) { !$0.backlog.isFull }
+        self.bytes.add(Self.cost(of: operations), ordering: .sequentiallyConsistent)
+        self.change { $0.add(operations, noting: notes, isUrgent: isUrgent) }
+    }
+
+    /// Adds operations that cannot conflict to the backlog, without waiting.
+    ///
+    /// The writer must have a journal. The caller bounds the backlog by watching ``pendingBytes``.
+    package func enqueue(_ operations: [DataTransaction.Operation]) {
+        guard !operations.isEmpty else { return }
+        self.bytes.add(Self.cost(of: operations), ordering: .sequentiallyConsistent)
+        self.change { $0.add(operations, noting: [], isUrgent: true) }
+    }
+
+    private static func cost(of operations: [DataTransaction.Operation]) -> Int {
+        operations.reduce(0) { $0 + MemoryLayout<DataTransaction.Operation>.size + $1.byteCount }
+    }
+
+    /// Waits until the log has all that was posted.
+    package func flush(by calls: DataCalls) throws(EvaluationError.Code) {
+        self.change { $0.hurry() }
+        try self.wait(calls) { !$0.isWriting }
+    }
+
+    /// Commits a transaction behind all that was posted; the notes count if it does.
+    ///
+    /// - Returns: What came of it; items that it gave are missing where the first answer was lost.
+    package func commit(
+        _ work: DataTransaction,
+        noting notes: [[UInt8]],
+        by calls: DataCalls
+    ) throws(EvaluationError.Code) -> DataOutcome {
+        try self.wait(calls) { !$0.isWriting }
+        let rest = self.state.withLock { $0.backlog.first }
+        let all = DataTransaction(reads: work.reads, operations: work.operations + (rest?.operations ?? []))
+        let outcome = try self.write(all, noting: (rest?.notes ?? []) + notes, by: calls)
+        if case .done = outcome, let written = self.state.withLock({ $0.backlog.takeFirst() }) {
+            self.bytes.subtract(Self.cost(of: written.operations), ordering: .sequentiallyConsistent)
+        }
+        return outcome
+    }
+
+    private func change(_ body: (inout WriteBacklog) -> Void) {
+        let begins = self.state.withLock { state in
+            body(&state.backlog)
+            return state.backlog.hasDue && !exchange(&state.isWriting, with: true)
+        }
+        if begins { self.thread?.post { self.writeBacklog() } }
+    }
+
+    private func wait(_ calls: DataCalls, until isReady: (State) -> Bool) throws(EvaluationError.Code) {
+        while true {
+            let (failure, mayGoOn) = self.state.withLock { ($0.failure, isReady($0)) }
+            if let failure { throw failure }
+            if mayGoOn { return }
+            if calls.isCancelled() { throw .cancelled }
+            guard !calls.isOver else {
+                throw .host(
+                    message: "can't write: earlier messages still wait for the log; nothing was changed, try again"
+                )
+            }
+            self.progress.wait(milliseconds: Self.pauseMilliseconds)
+        }
+    }
+
+    private func writeBacklog() {
+        var calls = DataCalls(self.log) { self.state.withLock { $0.failure != nil } }
+        calls.retriesAllErrors = self.policy == .skip
+        var hasWarned = false
+        defer { self.progress.signal() }
+        while let portion = self.takeDue() {
+            do throws(EvaluationError.Code) {
+                try self.write(portion, by: calls, hasWarned: &hasWarned)
+            } catch {
+                guard self.policy == .skip, error != .cancelled else {
+                    return self.state.withLock { $0.failure = error }
+                }
+                self.warn(.discarded(operationCount: portion.operations.count, reason: error.message))
+            }
+            self.bytes.subtract(Self.cost(of: portion.operations), ordering: .sequentiallyConsistent)
+            self.progress.signal()
+        }
+    }
+
+    /// Retries for as long as the store is full.
+    private func write(
+        _ portion: WriteBacklog.Portion,
+        by calls: DataCalls,
+        hasWarned: inout Bool
+    ) throws(EvaluationError.Code) {
+        let work = DataTransaction(operations: portion.operations)
+        while true {
+            let outcome = try self.write(work, noting: portion.notes, by: calls)
+            if case .done = outcome { return }
+            guard outcome == .full else { throw DataCalls.refusal(outcome) }
+            if !exchange(&hasWarned, with: true) { self.warn(.storeFull) }
+            Wakeup().wait(milliseconds: Self.pauseMilliseconds)
+        }
+    }
+
+    private func takeDue() -> WriteBacklog.Portion? {
+        self.state.withLock { state in
+            state.isWriting = state.backlog.hasDue
+            return state.isWriting ? state.backlog.takeFirst() : nil
+        }
+    }
+
+    /// One at a time.
+    private func write(
+        _ work: DataTransaction,
+        noting notes: [[UInt8]],
+        by calls: DataCalls
+    ) throws(EvaluationError.Code) -> DataOutcome {
+        guard var journal = self.state.withLock({ $0.journal }) else { return try calls.commit(work) }
+        let keptNotes = journal.keepsNotes
+        defer {
+            self.state.withLock { $0.journal = journal }
+            if keptNotes, !journal.keepsNotes { self.warn(.journalFull) }
+        }
+        while true {
+            if self.policy == .stop { Failpoint.programWriting.reach() }
+            switch try calls.commit(journal.transaction(work, noting: notes)) {
+            case .done(let version, let items):
+                if self.policy == .stop { Failpoint.programWritten.reach() }
+                journal.committed(as: version)
+                return .done(version: version, items: items)
+            case .conflict(read: 0):
+                let row: DataStore.Row?
+                do throws(EvaluationError.Code) { row = try calls.row(journal.key) } catch {
+                    throw error == .cancelled ? error : DataCalls.doubt
+                }
+                let counts = try Self.passing { () throws(ProgramJournal.Obstacle) in try journal.resolve(row) }
+                if counts { return .done(version: journal.version, items: []) }
+            case .conflict(let read): return .conflict(read: read - 1)
+            case let outcome: return outcome
+            }
+        }
+    }
+}

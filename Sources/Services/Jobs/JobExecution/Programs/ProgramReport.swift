@@ -1,0 +1,133 @@
+internal import FoundationEssentials
+package import JobsCore
+internal import Platform
+internal import Synchronization
+
+/// What a submitted program says and does, for those who ask for it later.
+package final class ProgramReport: RunObserver {
+    private struct State {
+        var jobs: [JobSummary] = []
+        var lines: [String] = []
+        var actors: [String] = []
+        var running: [(name: String, snapshot: @Sendable () -> JobSnapshot)] = []
+    }
+
+    private let state = Mutex(State())
+
+    /// Gets each line at once.
+    private let echo: @Sendable (String) -> Void
+
+    package init(echo: @escaping @Sendable (String) -> Void = { _ in }) { self.echo = echo }
+
+    /// Of what is printed and logged, the first lines.
+    private static let linesLimit = 200
+    private static let lineBytesLimit = 200
+
+    package func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
+        self.state.withLock { $0.running.append((name, snapshot)) }
+    }
+
+    package func jobEnded(_ summary: JobSummary) {
+        self.state.withLock { state in
+            state.jobs.append(summary)
+            state.running.removeAll { $0.name == summary.name }
+        }
+    }
+
+    /// Whether a job or a stream has failed.
+    package var hasFailure: Bool { self.state.withLock { $0.jobs.contains { $0.state == .failed } } }
+
+    /// The streams that run, each as the text of its ``StreamStatus``.
+    package var streams: [String] {
+        self.state.withLock { $0.running }.compactMap { $0.snapshot().stream?.status.text }
+    }
+
+    /// The batch jobs that run.
+    package var batches: [BatchStatus] { self.state.withLock { $0.running }.compactMap { $0.snapshot().batch } }
+
+    /// How far the batch jobs are that run, for people.
+    package var situation: String {
+        let (running, actors) = self.state.withLock { ($0.running, $0.actors) }
+        guard !running.isEmpty else {
+            return actors.isEmpty ? "evaluates its program" : "runs actors: \(actors.joined(separator: ", "))"
+        }
+        return running.map { $0.snapshot().situation }.joined(separator: "; ")
+    }
+
+    package func actorsRun(_ types: [String]) { self.state.withLock { $0.actors = types } }
+
+    package func printLine(_ line: [UInt8]) {
+        self.add(String(decoding: line.prefix(Self.lineBytesLimit), as: UTF8.self))
+    }
+
+    package func log(_ level: LogLevel, _ message: String) {
+        self.add("\(level.rawValue): \(message.prefix(Self.lineBytesLimit))")
+    }
+
+    private func add(_ line: String) {
+        self.echo(line)
+        self.state.withLock { state in
+            if state.lines.count < Self.linesLimit { state.lines.append(line) }
+        }
+    }
+
+    /// JSON of at most `limit` bytes: what is too long has no lines, and then only the beginning of the failure.
+    package func text(failure: String?, limit: Int) -> String {
+        let (jobs, lines) = self.state.withLock { ($0.jobs.map(Self.document), $0.lines) }
+        let short = failure.map { String($0.prefix(4_000)) }
+        let candidates = [
+            ProgramResult(failure: failure, jobs: jobs, lines: lines),
+            ProgramResult(failure: short, jobs: jobs, lines: []),
+            ProgramResult(failure: short, jobs: [], lines: []),
+        ]
+        let encoder = JSONEncoder()
+        encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
+        let now = SystemWallClock().millisecondsSince1970
+        for var candidate in candidates {
+            candidate.endedAt = now
+            guard let data = try? encoder.encode(candidate), data.count <= limit else { continue }
+            return String(decoding: data, as: UTF8.self)
+        }
+        return "{}"
+    }
+
+    private static func document(_ summary: JobSummary) -> ProgramResult.Job {
+        ProgramResult.Job(
+            name: summary.name,
+            state: summary.state.rawValue,
+            failure: summary.failure,
+            input: summary.input,
+            output: summary.output,
+            inputBytes: summary.inputBytes,
+            inputRecords: summary.inputRecords,
+            outputRecords: summary.outputRecords,
+            outputBytes: summary.outputBytes,
+            seconds: (summary.elapsed / .milliseconds(1)).rounded() / 1_000,
+            rejectedRecords: summary.rejectedRecords,
+            rejectedExamples: summary.rejectedExamples.map { String($0.prefix(Self.lineBytesLimit)) }
+        )
+    }
+}
+
+extension ProgramResult {
+    /// Reads what ``ProgramReport/text(failure:limit:)`` gives.
+    package init?(json: String) {
+        guard let result = try? JSONDecoder().decode(ProgramResult.self, from: Data(json.utf8)) else { return nil }
+        self = result
+    }
+}
+
+extension JobSnapshot {
+    fileprivate var situation: String {
+        let progress = self.progress
+        let restarts =
+            progress.restartCount == 0
+            ? "" : ", subtasks began again \(progress.restartCount == 1 ? "once" : "\(progress.restartCount) times")"
+        guard progress.finishedSplitCount == progress.splitCount, let last = progress.stages.last else {
+            let percent = 100 * progress.finishedWeightBytes / max(1, progress.weightBytes)
+            return "\(self.name) has read \(percent) % of its input\(restarts)"
+        }
+        let subtasks = "\(last.finishedCount) of \(last.subtaskCount) last subtasks"
+        return "\(self.name) has read its input and ended \(subtasks)\(restarts)"
+    }
+}

@@ -1,0 +1,61 @@
+package import ConnectorKit
+package import FluentSyntax
+package import JobExecution
+package import JobsCore
+package import Telemetry
+
+/// Checks and evaluates submitted programs for the ``JobManager``.
+///
+/// The runtime layer implements it, so the jobs service does not depend on the other services that a program uses.
+package protocol ProgramRunner: Sendable {
+    /// Returns the connectors, configured by the parameters of a program.
+    func connectors(for parameters: [String: String]) -> any ConnectorResolver
+
+    /// Returns nil if the program has errors.
+    func check(_ source: SourceFile) -> Program?
+    func content(of submission: JobSubmission) -> SlotQueue.Content
+    func definesStream(_ submission: JobSubmission) -> Bool
+
+    /// Evaluates the definitions of a program until `isWanted` returns false, and returns the files that they name.
+    func files(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramFiles
+
+    /// Prepares one evaluation of a program.
+    func prepare(
+        _ program: Program,
+        _ attempt: ProgramAttempt,
+        connectors: any ConnectorResolver,
+        observer: any RunObserver
+    ) -> any RunnableProgram
+
+    /// Removes what other services have stored for a job that has ended.
+    func cleanUp(after program: Program, job: UInt64)
+}
+
+/// The settings that the jobs service has chosen for one evaluation of a submitted program.
+package struct ProgramAttempt: Sendable {
+    package let job: UInt64
+
+    /// The epoch is greater than that of every earlier run of the job.
+    package let epoch: UInt64
+    package let submission: JobSubmission
+    package let workerCount: Int
+    package let cluster: ClusterRunOptions
+    package internal(set) var trace: SpanParent?
+
+    /// The sink tickets of earlier runs, whose output this run may overwrite.
+    package internal(set) var ownOutputs: Set<String> = []
+}
+
+/// The files that a program reads and writes, as far as they are known before it runs.
+package struct ProgramFiles {
+    /// One entry for each pattern that no job of the program writes, because the patterns may match on different nodes.
+    package let inputs: [FilePatterns]
+
+    /// The directories that its jobs write.
+    package let outputs: [String]
+
+    package init(inputs: [FilePatterns], outputs: [String]) {
+        self.inputs = inputs
+        self.outputs = outputs
+    }
+}

@@ -1,0 +1,8 @@
+package import ClusterCore
+
+extension ServiceKind {
+    /// Key-value groups of users, served at `/v1/raft`.
+    ///
+    /// The name `maps` is stored on disk and cannot change.
+    package static let raftKV = ServiceKind(name: "maps", machine: KeyValueStore.self)
+}

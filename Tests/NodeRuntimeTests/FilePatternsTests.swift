@@ -1,0 +1,117 @@
+import ConnectorCatalog
+import ConnectorKit
+import CoreTypes
+import FluentSyntax
+import JobsCore
+import Testing
+
+@testable import JobExecution
+@testable import JobManagement
+@testable import NodeRuntime
+@testable import ProgramRuntime
+
+@Suite struct FilePatternsTests {
+    static func input(_ patterns: [String], isRecursive: Bool? = nil) -> FilePatterns {
+        let options = isRecursive.map { ["recursive": SettingValue.boolean($0)] } ?? [:]
+        let call = ConnectorSettings(
+            name: "distributed-files",
+            arguments: patterns.map { .string($0) },
+            options: options
+        )
+        guard let input = FilePatterns(call) else { preconditionFailure("it is a call for files") }
+        return input
+    }
+
+    private static func inputs(of text: String, _ parameters: [String: String] = [:]) -> [FilePatterns] {
+        let catalog = ConnectorCatalog.standard
+        let runtime = RuntimeConfiguration(connectors: { _ in catalog }, checking: ConnectorCheck(catalog.declarations))
+        return runtime.files(of: JobSubmission(name: "test.fl", source: Array(text.utf8), parameters: parameters))
+            .inputs
+    }
+
+    private static func job(_ name: String, reads input: String, writes output: String) -> String {
+        """
+        (define-mapreduce \(name)
+          :input (distributed-files \(input))
+          :output (distributed-path "\(output)")
+          :map (lambda (line) (emit line 1)))
+
+        """
+    }
+
+    @Test func `what a program reads is known before it runs, with its parameters`() {
+        let text = Self.job("count", reads: #"(param "in") "/more" :recursive true"#, writes: "/out")
+
+        let inputs = Self.inputs(of: text, ["in": "/data/*.txt"])
+
+        #expect(inputs == ["/data/*.txt", "/more"].map { Self.input([$0], isRecursive: true) })
+    }
+
+    @Test func `what another job of the program writes isn't looked for`() {
+        let first = Self.job("first", reads: #""/data""#, writes: "/between")
+        let second = Self.job("second", reads: #""/between/part-*" "/between-2""#, writes: "/out")
+
+        let inputs = Self.inputs(of: first + second + "(submit-job first)")
+
+        #expect(inputs == [Self.input(["/data"]), Self.input(["/between-2"])])
+    }
+
+    @Test func `a directory may be written in several ways`() {
+        let input = Self.input(["/a/./b//part-*", "/a/b", "a/b/c", "/a/bc"])
+
+        #expect(input.within("/a/b/") == Self.input(["/a/./b//part-*", "/a/b"]))
+        #expect(input.without(directories: ["/a/b", "./a"]) == Self.input(["/a/bc"]))
+        #expect(input.within("/x") == nil)
+    }
+
+    @Test func `looking at a program submits none of its jobs, and finds those behind`() {
+        let first = Self.job("first", reads: #""/data""#, writes: "/between")
+        let second = Self.job("second", reads: #""/more""#, writes: "/out")
+        let definitions =
+            "(define handle (submit-job first)) (define count (cluster:node-count)) (define two (+ count 1))"
+        let unknown = Self.job("third", reads: #"(str "/data-" two)"#, writes: "/third")
+
+        let inputs = Self.inputs(of: first + definitions + unknown + second)
+
+        #expect(inputs == [Self.input(["/data"]), Self.input(["/more"])])
+    }
+
+    @Test func `a stream reads the files of each of its sources`() {
+        let text = """
+            (define-stream-processor clicks
+              :source (union (distributed-files "/old") (generate :records 5 :format 'json))
+              :sink (distributed-path "/out")
+              :time :time
+              (filter (lambda (click) true)))
+            """
+
+        #expect(Self.inputs(of: text) == [Self.input(["/old"])])
+    }
+
+    @Test func `a program whose definitions fail has no known input`() {
+        let text = Self.job("count", reads: #"(param "in")"#, writes: "/out")
+
+        #expect(Self.inputs(of: text).isEmpty)
+    }
+
+    @Test func `of many files some are asked for, from the first to the last, each at its end`() {
+        let splits = (0..<3_000).map { number in
+            Split(
+                id: SplitID(rawValue: number),
+                resource: "/data/\(number / 2)",
+                start: Int64(number % 2),
+                end: Int64(number % 2 + 1),
+                weightBytes: 1
+            )
+        }
+
+        let sample = FileSurvey.sample(of: splits)
+
+        #expect(sample.count == 256)
+        #expect(sample.first?.resource == "/data/0" && sample.last?.resource == "/data/1499")
+        #expect(sample.allSatisfy { $0.end == 2 })
+        #expect(Set(sample.map(\.resource)).count == sample.count)
+        #expect(FileSurvey.sample(of: []).isEmpty)
+        #expect(FileSurvey.sample(of: Array(splits.prefix(2))).map(\.id) == [SplitID(rawValue: 1)])
+    }
+}

@@ -1,0 +1,32 @@
+import ClusterService
+import Credentials
+import Foundation
+import Testing
+
+@testable import JobManagement
+@testable import NodeRuntime
+@testable import ProgramRuntime
+
+/// Where a program that joins a cluster may be reached.
+@Suite struct ProgramNodeTests {
+    private static func configuration(
+        host: String?,
+        prepare: (inout JoinWish) -> Void = { _ in }
+    ) throws -> ClusterConfiguration {
+        var wish = JoinWish(clusterName: "shop")
+        wish.host = host
+        prepare(&wish)
+        let directory = FileManager.default.temporaryDirectory.path + "/weir-none-\(UUID().uuidString)"
+        return try ProgramNode.configuration(wish, directory: directory)
+    }
+
+    @Test func `it listens beyond this machine only where its connections are secured, or somebody says so`() throws {
+        let token = try JoinToken(JoinToken.random(for: Digest(of: [1])).text)
+
+        #expect(throws: ClusterError.self) { try Self.configuration(host: "node-1") }
+        #expect(throws: ClusterError.self) { try Self.configuration(host: "0.0.0.0") { $0.isInsecure = true } }
+        #expect(try Self.configuration(host: nil).listen.host == "127.0.0.1")
+        #expect(try Self.configuration(host: "node-1") { $0.token = token }.listen.host == "node-1")
+        #expect(try Self.configuration(host: "node-1") { $0.isInsecure = true }.listen.host == "node-1")
+    }
+}

@@ -1,0 +1,45 @@
+import ConnectorCatalog
+import JobsCore
+import Synchronization
+import Testing
+
+@testable import JobManagement
+@testable import NodeRuntime
+@testable import ProgramRuntime
+
+@Suite struct ProgramReviewTests {
+    private static let runtime = RuntimeConfiguration(
+        connectors: { _ in ConnectorCatalog.standard },
+        checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
+    )
+
+    @Test func `a program is looked at no longer than somebody wants that`() {
+        let forms = (0..<1_000).map { "(define x\($0) (go 0))" }.joined()
+        let program = JobSubmission(name: "a.fl", source: Array("(define (go n) (go (+ n 1)))\(forms)".utf8))
+        let questions = Mutex(0)
+
+        let review = Self.runtime.review(program) {
+            questions.withLock { count in
+                count += 1
+                return count < 10
+            }
+        }
+
+        #expect(review.problem == nil)
+        #expect(questions.withLock { $0 } >= 10)
+    }
+
+    @Test func `what is wrong with a program is said, and whether it has streams`() {
+        let stream = """
+            (define-stream-processor s
+              :source (distributed-files "/a") :sink (distributed-path "/b") :time (lambda (line) 0)
+              (filter (lambda (line) true)))
+            """
+        let reviews = ["(print", "7", stream].map { text in
+            Self.runtime.review(JobSubmission(name: "a.fl", source: Array(text.utf8))) { true }
+        }
+
+        #expect(reviews.map { $0.problem != nil } == [true, false, false])
+        #expect(reviews.map(\.definesStream) == [false, false, true])
+    }
+}

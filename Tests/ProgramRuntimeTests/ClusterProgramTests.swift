@@ -1,0 +1,184 @@
+import ClusterCore
+import ClusterService
+import FluentSyntax
+import JobExecution
+import JobPlan
+import JobsCore
+import Testing
+
+@testable import ProgramRuntime
+
+/// Programs that act on a cluster, which is simulated here: `RemoteClusterTests` and `scripts/eval-cluster` have real ones.
+@Suite struct ClusterProgramTests {
+    @Test func `a program sees who is there, who leads, and which node it asks`() throws {
+        let cluster = MemoryCluster()
+
+        let run = try cluster.run(
+            """
+            (println (map (lambda (node) (get node :id)) (cluster:nodes)))
+            (println (cluster:node-count) (get (cluster:leader) :id) (get (cluster:self) :address))
+            """
+        )
+
+        #expect(run.lines == ["[1 2]", "2 2 a:1"])
+    }
+
+    @Test func `what is proposed is read, removed, and changed where it is as expected`() throws {
+        let cluster = MemoryCluster()
+
+        let run = try cluster.run(
+            """
+            (define-raft-node settings :election-timeout 300 :heartbeat-interval 100)
+            (raft:propose settings {:operation 'set :key "limit" :value {:most 5}})
+            (println (raft:read settings "limit" :consistency 'linearizable))
+            (println (raft:propose settings {:operation 'cas :key "limit" :expected {:most 5} :value 6})
+                     (raft:propose settings {:operation 'cas :key "limit" :expected {:most 5} :value 7})
+                     (raft:read settings :limit))
+            (println (raft:propose settings {:operation 'delete :key "limit"})
+                     (raft:propose settings {:operation 'delete :key "limit"})
+                     (raft:read settings "limit"))
+            """
+        )
+
+        #expect(run.lines == [#"{"most" 5}"#, "true false 6", "true false nil"])
+        #expect(cluster.times["settings"] == GroupTimes(electionTimeout: 300, heartbeatInterval: 100))
+    }
+
+    @Test func `a value is as expected if it is equal, however it was written`() throws {
+        let cluster = MemoryCluster()
+
+        let run = try cluster.run(
+            """
+            (define-raft-node settings)
+            (define (exchange old new) (raft:propose settings {:operation 'cas :key "k" :expected old :value new}))
+            (println (exchange nil {:a 1 :b 2}) (exchange {:b 2 :a 1.0} nil) (exchange nil "x") (exchange :x 1))
+            (println (exchange nil 2) (raft:read settings "k"))
+            """
+        )
+
+        #expect(run.lines == ["true true true true", "false 1"])
+    }
+
+    @Test func `a state that can't be restored stops the program before it saves another`() throws {
+        var options = RunOptions()
+        options.access = MemoryCluster()
+        let program = """
+            (define-raft-node settings :restore (lambda () "garbage") :persist (lambda (state) (println state)))
+            (raft:propose settings {:operation 'set :key "k" :value 1})
+            """
+        let recorder = Recorder()
+
+        let outcome = try MemoryCluster.outcome(of: program, options: options, observer: recorder)
+
+        guard case .failed(let text) = outcome else {
+            Issue.record("\(outcome)")
+            return
+        }
+        #expect(text.contains("settings") && text.contains("a map or nil"))
+        #expect(recorder.lines.isEmpty)
+    }
+
+    @Test func `what a function changes that saves the state doesn't call it again`() throws {
+        let cluster = MemoryCluster()
+
+        let run = try cluster.run(
+            """
+            (define-raft-node log
+              :persist (lambda (state)
+                         (println (get state "n"))
+                         (raft:propose log {:operation 'set :key "n" :value (+ 1 (get state "n"))})))
+            (raft:propose log {:operation 'set :key "n" :value 1})
+            (raft:propose log {:operation 'set :key "m" :value 1})
+            """
+        )
+
+        #expect(run.lines == ["1", "2"])
+    }
+
+    @Test func `a new Raft node begins with what was restored, and an old one doesn't`() throws {
+        let cluster = MemoryCluster()
+        let program = """
+            (define-raft-node settings :restore (lambda () (println "restoring") {:limit 5 :name "a"}))
+            (println (raft:read settings "limit") (raft:read settings "name"))
+            (raft:propose settings {:operation 'set :key "limit" :value 6})
+            """
+
+        #expect(try cluster.run(program).lines == ["restoring", "5 a"])
+        #expect(try cluster.run(program).lines == ["6 a"])
+    }
+
+    @Test func `the state goes to whoever persists it, once a form, though garbage was collected since`() throws {
+        let cluster = MemoryCluster()
+
+        let run = try cluster.run(
+            """
+            (define-raft-node settings :persist (let ((word "kept")) (lambda (state) (println word state))))
+            (define waste (reduce + (map (lambda (n) (count (range n))) (range 3000))))
+            (do (raft:propose settings {:operation 'set :key "a" :value 1})
+                (raft:propose settings {:operation 'set :key "a" :value 2}))
+            """
+        )
+
+        #expect(run.lines.count == 1)
+        #expect(run.lines.first?.hasPrefix("kept ") == true)
+        #expect(run.lines.first?.contains("2") == true)
+    }
+
+    @Test func `a program hears of nodes that come and go until it is stopped`() throws {
+        let cluster = MemoryCluster()
+
+        let run = try cluster.run(
+            """
+            (cluster:on-node-join (lambda (node) (println "joined" (get node :id))))
+            (cluster:on-node-leave (lambda (node) (println "left" (get node :id))))
+            """,
+            looks: [[1, 2], [1, 2, 3], [1, 3], [1, 3, 2]]
+        )
+
+        #expect(run.lines == ["joined 3", "left 2", "joined 2"])
+        #expect(run.isCancelled)
+    }
+
+    @Test func `a job of the program runs on the cluster, with the options it was defined with`() throws {
+        let cluster = MemoryCluster()
+
+        let run = try cluster.run(
+            """
+            (define places ["a" "b"])
+            (define-mapreduce count-words
+              :input (distributed-files (first places))
+              :output (distributed-path (str "out-" (count places)))
+              :map (lambda (line) (emit line 1))
+              :reduce (lambda (word ones) (emit word (sum ones))))
+            (let ((job (submit-job count-words)))
+              (await (job:wait-completion job))
+              (println (job:id job) (job:status job)))
+            """,
+            submits: true
+        )
+
+        #expect(run.lines == ["job-7 :finished"] || run.lines == ["job-7 finished"])
+        let job = try #require(cluster.submitted.first)
+        #expect(job.job == "count-words")
+        let program = try #require(Frontend.check(SourceFile(name: job.name, bytes: job.source)).program)
+        let submitted = try #require(SubmittedJob(job.job, optionValues: job.optionValues))
+        guard case .job(let definition) = try submitted.definition(in: program) else {
+            Issue.record("it isn't a batch job any more")
+            return
+        }
+        #expect(definition.output.arguments == [.string(Array("out-2".utf8))])
+    }
+
+    @Test(arguments: [
+        ("(cluster:nodes)", "no cluster"), ("(raft:read (raft:node \"a\") \"k\")", "no cluster"),
+    ])
+    func `without a cluster a program is told how to get one`(program: String, reason: String) throws {
+        let outcome = try MemoryCluster.outcome(of: program, options: RunOptions(), observer: Recorder())
+
+        guard case .failed(let text) = outcome else {
+            Issue.record("\(outcome)")
+            return
+        }
+        #expect(text.contains(reason) && text.contains("weir eval"))
+    }
+}

@@ -1,0 +1,181 @@
+import CoreTypes
+import Testing
+
+@testable import ClusterCore
+@testable import RaftKV
+
+@Suite struct KeyValueStoreTests {
+    @Test func `a value has the version of the entry that set it`() {
+        var store = KeyValueStore()
+
+        let outcome = store.perform("a", "1", at: 7)
+
+        #expect(outcome == .done(version: 7))
+        #expect(store[Array("a".utf8)] == KeyValueStore.Item(value: Array("1".utf8), version: 7))
+    }
+
+    @Test func `whoever makes a key is told so`() throws {
+        var store = KeyValueStore()
+        let command = KeyValueCommand(key: [1], value: [2])
+
+        let answers = try (1...2).map { try store.apply(command.encoded, at: LogIndex(rawValue: $0)) }
+
+        #expect(answers.map { KeyValueOutcome.isOfNewKey($0) } == [true, false])
+        #expect(answers.map { KeyValueOutcome($0) } == [.done(version: 1), .done(version: 2)])
+    }
+
+    @Test(arguments: [
+        (KeyValueCommand.Condition.none, true), (.isAbsent, false), (.isPresent, true), (.hasVersion(1), true),
+        (.hasVersion(2), false), (.hasValue(Array("old".utf8)), true), (.hasValue([]), false),
+    ])
+    func `a key that is there changes if the condition holds`(condition: KeyValueCommand.Condition, holds: Bool) {
+        var store = KeyValueStore()
+        _ = store.perform("a", "old", at: 1)
+
+        let outcome = store.perform("a", "new", condition, at: 2)
+
+        #expect(outcome == (holds ? .done(version: 2) : .conflict(version: 1)))
+        #expect(store[Array("a".utf8)]?.value == Array((holds ? "new" : "old").utf8))
+    }
+
+    @Test(arguments: [(KeyValueCommand.Condition.isAbsent, true), (.isPresent, false), (.hasVersion(0), false)])
+    func `a key that isn't there is made if the condition holds`(condition: KeyValueCommand.Condition, holds: Bool) {
+        var store = KeyValueStore()
+
+        let outcome = store.perform("a", "new", condition, at: 2)
+
+        #expect(outcome == (holds ? .done(version: 2) : .conflict(version: 0)))
+        #expect(store.count == (holds ? 1 : 0))
+    }
+
+    @Test func `removing a key gives its bytes back, and removing it again finds none`() {
+        var store = KeyValueStore()
+        _ = store.perform("key", "value", at: 1)
+
+        #expect(store.byteCount == 8)
+        #expect(store.perform("key", nil, at: 2) == .done(version: 2))
+        #expect(store.perform("key", nil, at: 3) == .absent)
+        #expect(store.byteCount == 0)
+    }
+
+    @Test func `a request that comes again takes effect once and is answered as before`() {
+        var store = KeyValueStore()
+        let request = IdempotencyKey(bytes: [1])
+        _ = store.perform("a", "first", .isAbsent, request, at: 1)
+        _ = store.perform("a", "second", at: 2)
+
+        let again = store.perform("a", "first", .isAbsent, request, at: 3)
+
+        #expect(again == .done(version: 1))
+        #expect(store[Array("a".utf8)]?.value == Array("second".utf8))
+    }
+
+    @Test func `the oldest requests are forgotten first`() {
+        var remembered = RememberedOutcomes()
+        let requests = (0..<5).compactMap { IdempotencyKey(bytes: [$0]) }
+
+        for (index, request) in requests.enumerated() {
+            remembered.add(.done(version: UInt64(index)), for: request, limit: 3)
+        }
+
+        #expect(requests.map { remembered[$0] != nil } == [false, false, true, true, true])
+    }
+
+    @Test(arguments: 0..<20 as Range<UInt64>)
+    func `a store that is restored from its parts goes on like the original`(seed: UInt64) {
+        var random = SplitMix64(seed: seed)
+        var store = KeyValueStore()
+        for index in 1...400 { _ = store.performRandom(&random, at: UInt64(index)) }
+        var restored = KeyValueStore()
+
+        let areRestored = store.parts.map { restored.restore($0[...]) }
+
+        #expect(!areRestored.contains(false))
+        #expect(restored.parts == store.parts)
+        var other = random
+        for index in 401...600 as ClosedRange<UInt64> {
+            #expect(store.performRandom(&random, at: index) == restored.performRandom(&other, at: index))
+        }
+        #expect(restored.byteCount == store.byteCount && restored.count == store.count)
+    }
+
+    @Test(arguments: 0..<200 as Range<UInt64>)
+    func `bytes that are damaged are a command, a part, or nothing`(seed: UInt64) {
+        var random = SplitMix64(seed: seed)
+        var store = KeyValueStore()
+        _ = store.performRandom(&random, at: 1)
+        var command = KeyValueCommand(key: [1, 2], value: [3], condition: .hasValue([4])).encoded
+        var part = store.parts.max { $0.count < $1.count } ?? []
+        command[random.next(in: 0..<command.count)] = UInt8(truncatingIfNeeded: random.next())
+        part[random.next(in: 0..<part.count)] = UInt8(truncatingIfNeeded: random.next())
+
+        if let read = KeyValueCommand(command) { #expect(read.encoded == command) }
+        var restored = KeyValueStore()
+        if restored.restore(part[...]) { #expect(restored.count <= 1) }
+    }
+}
+
+extension KeyValueStore {
+    var parts: [[UInt8]] {
+        var parts: [[UInt8]] = []
+        while let part = self.part(parts.count) { parts.append(part) }
+        return parts
+    }
+
+    mutating func perform(
+        _ key: String,
+        _ value: String?,
+        _ condition: KeyValueCommand.Condition = .none,
+        _ request: IdempotencyKey? = nil,
+        at index: UInt64
+    ) -> KeyValueOutcome? {
+        let command = KeyValueCommand(
+            key: Array(key.utf8),
+            value: value.map { Array($0.utf8) },
+            condition: condition,
+            request: request
+        )
+        return (try? self.apply(command.encoded, at: LogIndex(rawValue: index))).flatMap { KeyValueOutcome($0) }
+    }
+
+    mutating func performRandom(_ random: inout SplitMix64, at index: UInt64) -> KeyValueOutcome? {
+        let conditions: [KeyValueCommand.Condition] = [.none, .none, .isAbsent, .isPresent, .hasVersion(index / 2)]
+        return self.perform(
+            "key \(random.next(in: 0..<50))",
+            random.chance(percent: 70) ? "value \(random.next(in: 0..<1_000))" : nil,
+            conditions[random.next(in: 0..<conditions.count)],
+            IdempotencyKey(bytes: [UInt8(random.next(in: 0..<100))]),
+            at: index
+        )
+    }
+}
+
+@Suite struct KeyValuePageTests {
+    @Test func `pages give every item once, however large the items are`() throws {
+        var store = KeyValueStore()
+        let large = String(repeating: "x", count: 300 << 10)
+        let keys = (0..<40).map { "key-\($0)" }
+        for (index, key) in keys.enumerated() {
+            _ = store.perform(key, index % 3 == 0 ? large : "v", at: UInt64(index) + 1)
+        }
+
+        var found: [String] = []
+        var pageCount = 0
+        var last: [UInt8]?
+        while true {
+            let page = try #require(KeyValuePage(store.answer(KeyValueQuery.items(after: last).encoded)))
+            found += page.entries.map { String(decoding: $0.key, as: UTF8.self) }
+            pageCount += 1
+            last = page.entries.last?.key
+            if page.isLast { break }
+        }
+
+        #expect(found.sorted() == keys.sorted())
+        #expect(pageCount > 2)
+    }
+
+    @Test func `a query of another version is answered with nothing`() {
+        #expect(KeyValueStore().answer([]) == [])
+        #expect(KeyValueStore().answer([99, 1]) == [])
+    }
+}
