@@ -1,5 +1,5 @@
 import JobsCore
-import ProgramService
+import ProgramRuntime
 import Testing
 
 @testable import CommandLineTool

@@ -1,7 +1,8 @@
-import JobsCore
 import JobExecution
 import JobPlan
+import JobsCore
 import Testing
+import WireFormat
 
 @testable import CommandLineTool
 

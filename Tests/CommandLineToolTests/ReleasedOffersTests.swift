@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test func `every route and query parameter that was released is there`() throws {
-        let file = Self.root.appending(path: "Sources/Program/ControlAPI/openapi.json")
+        let file = Self.root.appending(path: "Sources/Program/WebAssets/openapi.json")
         let document = try JSONSerialization.jsonObject(with: Data(contentsOf: file)) as? [String: Any]
         let paths = try #require(document?["paths"] as? [String: [String: Any]])
         var present: Set<String> = []
@@ -46,6 +46,7 @@ import Testing
 
     @Test func `every builtin and form that was released is there`() throws {
         let present = Set(Builtin.names).union(SpecialForm.allCases.map(\.rawValue))
+            .union(DefiningForm.allCases.map(\.rawValue))
 
         #expect(try Self.offered("builtins").subtracting(present) == [])
     }

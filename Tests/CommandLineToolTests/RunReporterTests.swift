@@ -1,7 +1,7 @@
-import JobsCore
 import JobExecution
+import JobsCore
 import Platform
-import ProgramService
+import ProgramRuntime
 import Testing
 
 @testable import CommandLineTool

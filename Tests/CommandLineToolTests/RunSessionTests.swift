@@ -1,9 +1,9 @@
-import JobsCore
 import FluentSyntax
 import Foundation
 import JobExecution
+import JobsCore
 import Platform
-import ProgramService
+import ProgramRuntime
 import Synchronization
 import Testing
 

@@ -1,3 +1,4 @@
+import APIClient
 import ControlAPI
 import Foundation
 import Testing

@@ -2,6 +2,7 @@ import CoreTypes
 import Foundation
 import JobPlan
 import Testing
+import WireFormat
 
 @testable import CommandLineTool
 

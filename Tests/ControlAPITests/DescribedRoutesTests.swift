@@ -1,3 +1,4 @@
+import APIClient
 import Foundation
 import Testing
 
@@ -75,7 +76,7 @@ import Testing
     }
 
     @Test func `every request may be refused, and says so`() async throws {
-        let description = try JSONDecoder().decode(Description.self, from: Data(PackageResources.openapi_json))
+        let description = try JSONDecoder().decode(Description.self, from: Data(WebAsset.bytes(of: "openapi.json")))
 
         for (path, described) in description.paths {
             for (name, operation) in described.operations {

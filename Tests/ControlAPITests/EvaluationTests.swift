@@ -1,3 +1,4 @@
+import APIClient
 import ClusterService
 import Foundation
 import Testing

@@ -1,8 +1,6 @@
+import APIClient
 import ClusterService
 import Foundation
-import NIOCore
-import NIOPosix
-import NIOSSL
 import Testing
 
 @testable import ControlAPI
@@ -30,8 +28,43 @@ import Testing
         -----END CERTIFICATE-----
         """
 
-    @Test(arguments: [(TLSVersion.tlsv1, false), (.tlsv11, false), (.tlsv12, true), (.tlsv13, true)])
-    func `clients need TLS 1.2 at least`(newest: TLSVersion, isServed: Bool) async throws {
+    @Test(arguments: [("TLSv1", false), ("TLSv1_1", false), ("TLSv1_2", true), ("TLSv1_3", true)])
+    func `clients need TLS 1.2 at least`(newest: String, isServed: Bool) async throws {
+        let reply = try await Self.serving { server, _ in try Self.request(from: server, version: newest) }
+
+        #expect(reply == (isServed ? "HTTP/1.1 200 OK" : "TLSV1_ALERT_PROTOCOL_VERSION"))
+    }
+
+    @Test(arguments: ["127.0.0.1", "localhost"])
+    func `the client accepts a certificate of its authority for the host`(host: String) async throws {
+        let status = try await Self.serving { server, authority in
+            let client = try ControlClient(
+                server: NodeAddress(host: host, port: server.port),
+                token: nil,
+                trusting: authority
+            )
+            return try client.send(.get, "/healthz").status
+        }
+
+        #expect(status == 200)
+    }
+
+    @Test func `the client refuses a certificate of an unknown authority`() async throws {
+        let problem = try await Self.serving { server, _ in
+            do {
+                return "\(try ControlClient(server: server, token: nil, trusting: nil).send(.get, "/healthz"))"
+            } catch {
+                return "\(error)"
+            }
+        }
+
+        #expect(problem.contains("WEIR_AUTHORITY"))
+    }
+
+    /// Runs `body` with the address of a node that serves HTTPS, and with the path of its certificate.
+    private static func serving<Value: Sendable>(
+        _ body: @escaping @Sendable (NodeAddress, String) throws -> Value
+    ) async throws -> Value {
         let place = FileManager.default.temporaryDirectory.path + "/weir-https-\(UUID().uuidString)"
         try FileManager.default.createDirectory(atPath: place, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(atPath: place) }  // it lies with temporary files
@@ -39,35 +72,31 @@ import Testing
         try Self.key.write(toFile: place + "/key.pem", atomically: false, encoding: .utf8)
         var access = ControlAccess()
         access.certificate = (place + "/chain.pem", place + "/key.pem")
-
-        let wasServed = try await askingNode(access) { try Self.isServed(newest, by: $0.server) }
-
-        #expect(wasServed == isServed)
+        return try await askingNode(access) { try body($0.server, place + "/chain.pem") }
     }
 
-    /// Whether a client gets through that knows no newer version.
-    private static func isServed(_ newest: TLSVersion, by server: NodeAddress) throws -> Bool {
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = .tlsv1
-        configuration.maximumTLSVersion = newest
-        configuration.certificateVerification = .none
-        let context = try NIOSSLContext(configuration: configuration)
-        let channel = try ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
-                    let handler = try NIOSSLClientHandler(context: context, serverHostname: nil)
-                    try channel.pipeline.syncOperations.addHandler(handler)
-                }
-            }
-            .connect(host: server.host, port: server.port).wait()
-        defer { channel.close(promise: nil) }
-        // It is sent when both have agreed.
-        let request = ByteBuffer(string: "GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n")
-        do {
-            try channel.writeAndFlush(request).wait()
-            return true
-        } catch {
-            return false
-        }
+    /// Returns the status line, or the reason why the handshake failed.
+    ///
+    /// The client is Python's, not Weir's own.
+    private static func request(from server: NodeAddress, version: String) throws -> String {
+        let script = """
+            import socket, ssl
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+            context.set_ciphers("ALL:@SECLEVEL=0")
+            context.minimum_version, context.maximum_version = ssl.TLSVersion.TLSv1, ssl.TLSVersion.\(version)
+            try:
+                connection = context.wrap_socket(socket.create_connection(("\(server.host)", \(server.port)), 60))
+                connection.sendall(b"GET /healthz HTTP/1.1\\r\\nHost: localhost\\r\\n\\r\\n")
+                print(connection.makefile().readline().strip(), end="")
+            except ssl.SSLError as error:
+                print(error.reason, end="")
+            """
+        let (process, output) = (Process(), Pipe())
+        process.executableURL = URL(filePath: "/usr/bin/env")
+        process.arguments = ["python3", "-W", "ignore", "-c", script]
+        process.standardOutput = output
+        try process.run()
+        return String(decoding: output.fileHandleForReading.readDataToEndOfFile(), as: UTF8.self)
     }
 }

@@ -1,8 +1,9 @@
+import APIClient
 import ClusterService
 import ConnectorCatalog
 import Foundation
 import Platform
-import ProgramService
+import ProgramRuntime
 import Synchronization
 import Testing
 
@@ -26,7 +27,7 @@ import Testing
         let (isReady, hasEnded) = (Wakeup(), Wakeup())
         let run = NodeProcess(
             configuration: ClusterConfiguration(directory: directory),
-            runtime: ProgramRuntime(
+            runtime: RuntimeConfiguration(
                 connectors: { _ in ConnectorCatalog.standard },
                 checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
             ),

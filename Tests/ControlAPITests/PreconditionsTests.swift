@@ -1,5 +1,5 @@
 import HTTPTypes
-import Maps
+import RaftKV
 import Testing
 
 @testable import ControlAPI

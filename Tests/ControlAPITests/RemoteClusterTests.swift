@@ -1,7 +1,8 @@
+import APIClient
 import ClusterCore
 import ClusterService
-import Maps
-import ProgramService
+import ProgramRuntime
+import RaftKV
 import Testing
 
 @testable import ControlAPI

@@ -1,3 +1,4 @@
+import APIClient
 import ClusterService
 import NIOCore
 import NIOEmbedded

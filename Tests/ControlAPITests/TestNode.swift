@@ -1,8 +1,9 @@
+import APIClient
 import ClusterService
 import ConnectorCatalog
 import Foundation
 import Platform
-import ProgramService
+import ProgramRuntime
 import Synchronization
 import Testing
 
@@ -47,7 +48,7 @@ private final class TestNode {
         let box = ReadyLine()
         self.run = NodeProcess(
             configuration: ClusterConfiguration(directory: self.directory),
-            runtime: ProgramRuntime(
+            runtime: RuntimeConfiguration(
                 connectors: { _ in ConnectorCatalog.standard },
                 checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
             ),

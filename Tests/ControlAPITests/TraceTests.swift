@@ -3,6 +3,7 @@ import CoreTypes
 import Foundation
 import Testing
 
+@testable import APIClient
 @testable import ControlAPI
 
 @Suite struct TraceTests {

@@ -2,7 +2,7 @@ import ConnectorCatalog
 import Engine
 import FluentSyntax
 import JobPlan
-import ProgramService
+import ProgramRuntime
 
 /// Tries the combiners of a program's jobs with made-up values.
 struct CombinerCheck: Sendable {

@@ -1,10 +1,11 @@
 import ConnectorCatalog
 import ConnectorKit
 import FluentSyntax
-import JobPlan
 import JobExecution
+import JobPlan
 import Platform
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// One run of a program, from its file to the exit status.
 struct RunSession {

@@ -1,5 +1,5 @@
 import JobExecution
-import ProgramService
+import ProgramRuntime
 
 /// Only passes on what a program says while it is planned.
 final class SilentObserver: RunObserver {

@@ -1,8 +1,8 @@
+package import APIClient
 import FoundationEssentials
 import HummingbirdCore
-import HummingbirdTLS
 import NIOCore
-import NIOSSL
+import SecureChannels
 
 /// Who may use the HTTP interface of a node, and how it is secured.
 package struct ControlAccess: Sendable {
@@ -42,21 +42,18 @@ package struct ControlAccess: Sendable {
 
     /// How connections are taken; `keys` serves plain requests for keys of maps.
     func makeServer(_ connections: OpenConnections, keys: KeyService) throws(ControlAccessError) -> HTTPServerBuilder {
-        let http1 = HTTPServerBuilder { responder in
+        let tls = try self.makeTLSContext()
+        return HTTPServerBuilder { responder in
             // What is idle is known to who sees all requests.
             let channel = HTTP1Channel(responder: responder, configuration: .init(idleTimeout: nil))
-            return ServedChannel(ReceivingChannel(base: channel, keys: keys), in: connections)
+            return ServedChannel(ReceivingChannel(base: channel, keys: keys, tls: tls), in: connections)
         }
-        guard let (chain, key) = self.certificate else { return http1 }
+    }
+
+    private func makeTLSContext() throws(ControlAccessError) -> TLSContext? {
+        guard let (chain, key) = self.certificate else { return nil }
         do {
-            let certificates = try NIOSSLCertificate.fromPEMFile(chain).map { NIOSSLCertificateSource.certificate($0) }
-            var configuration = TLSConfiguration.makeServerConfiguration(
-                certificateChain: certificates,
-                privateKey: .privateKey(try NIOSSLPrivateKey(file: key, format: .pem))
-            )
-            // RFC 8996 §4: older versions must not be used.
-            configuration.minimumTLSVersion = .tlsv12
-            return try .tls(http1, tlsConfiguration: configuration)
+            return try .server(chainPath: chain, keyPath: key)
         } catch {
             throw ControlAccessError(
                 reason:
@@ -65,11 +62,4 @@ package struct ControlAccess: Sendable {
             )
         }
     }
-}
-
-/// Why the HTTP interface can't be secured as it was asked for.
-package struct ControlAccessError: Error, CustomStringConvertible {
-    let reason: String
-
-    package var description: String { self.reason }
 }

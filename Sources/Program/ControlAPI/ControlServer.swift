@@ -5,7 +5,7 @@ import Hummingbird
 import HummingbirdCore
 import Logging
 import NIOCore
-package import ProgramService
+package import ProgramRuntime
 package import Telemetry
 
 /// The HTTP interface of a node.
@@ -27,7 +27,7 @@ package import Telemetry
 package struct ControlServer: Sendable {
     private let node: ClusterNode
     private let data: ClusterDataLog
-    private let runtime: ProgramRuntime
+    private let runtime: RuntimeConfiguration
     private let address: NodeAddress
     private let access: ControlAccess
     private let traces: NodeTraces
@@ -39,7 +39,7 @@ package struct ControlServer: Sendable {
     package init(
         node: ClusterNode,
         data: ClusterDataLog,
-        runtime: ProgramRuntime,
+        runtime: RuntimeConfiguration,
         address: NodeAddress,
         access: ControlAccess = ControlAccess(),
         traces: NodeTraces

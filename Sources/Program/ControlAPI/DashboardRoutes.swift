@@ -13,19 +13,19 @@ struct DashboardRoutes {
 
     private static var files: [File] {
         [
-            File(path: "/", type: "text/html; charset=utf-8", bytes: PackageResources.dashboard_html),
-            File(path: "/dashboard.css", type: "text/css; charset=utf-8", bytes: PackageResources.dashboard_css),
-            File(path: "/dashboard.js", type: Self.script, bytes: PackageResources.dashboard_js),
-            File(path: "/actors.js", type: Self.script, bytes: PackageResources.actors_js),
-            File(path: "/batches.js", type: Self.script, bytes: PackageResources.batches_js),
-            File(path: "/elements.js", type: Self.script, bytes: PackageResources.elements_js),
-            File(path: "/figures.js", type: Self.script, bytes: PackageResources.figures_js),
-            File(path: "/job.js", type: Self.script, bytes: PackageResources.job_js),
-            File(path: "/lists.js", type: Self.script, bytes: PackageResources.lists_js),
-            File(path: "/node.js", type: Self.script, bytes: PackageResources.node_js),
-            File(path: "/streams.js", type: Self.script, bytes: PackageResources.streams_js),
-            File(path: "/submit.js", type: Self.script, bytes: PackageResources.submit_js),
-            File(path: "/trace.js", type: Self.script, bytes: PackageResources.trace_js),
+            File(path: "/", type: "text/html; charset=utf-8", bytes: WebAsset.bytes(of: "dashboard.html")),
+            File(path: "/dashboard.css", type: "text/css; charset=utf-8", bytes: WebAsset.bytes(of: "dashboard.css")),
+            File(path: "/dashboard.js", type: Self.script, bytes: WebAsset.bytes(of: "dashboard.js")),
+            File(path: "/actors.js", type: Self.script, bytes: WebAsset.bytes(of: "actors.js")),
+            File(path: "/batches.js", type: Self.script, bytes: WebAsset.bytes(of: "batches.js")),
+            File(path: "/elements.js", type: Self.script, bytes: WebAsset.bytes(of: "elements.js")),
+            File(path: "/figures.js", type: Self.script, bytes: WebAsset.bytes(of: "figures.js")),
+            File(path: "/job.js", type: Self.script, bytes: WebAsset.bytes(of: "job.js")),
+            File(path: "/lists.js", type: Self.script, bytes: WebAsset.bytes(of: "lists.js")),
+            File(path: "/node.js", type: Self.script, bytes: WebAsset.bytes(of: "node.js")),
+            File(path: "/streams.js", type: Self.script, bytes: WebAsset.bytes(of: "streams.js")),
+            File(path: "/submit.js", type: Self.script, bytes: WebAsset.bytes(of: "submit.js")),
+            File(path: "/trace.js", type: Self.script, bytes: WebAsset.bytes(of: "trace.js")),
         ]
     }
 

@@ -2,7 +2,7 @@ import ClusterService
 import DataCore
 import HTTPTypes
 import Hummingbird
-import Maps
+import RaftKV
 import NIOCore
 
 /// What a client is told of a key, whichever way its request came.

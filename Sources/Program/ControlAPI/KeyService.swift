@@ -4,7 +4,7 @@ import DataCore
 import DataService
 import HTTPTypes
 import Hummingbird
-import Maps
+import RaftKV
 import NIOHTTP1
 import Synchronization
 
@@ -57,7 +57,7 @@ final class KnownMaps: Sendable {
     /// Notes a group that somebody asks for, if it is a map.
     func note(_ group: String, of node: ClusterNode) async {
         guard !self.contains(group),
-            await node.directory.groups[group]?.service == ServiceKind.maps.name
+            await node.directory.groups[group]?.service == ServiceKind.raftKV.name
         else { return }
         self.add(group)
     }

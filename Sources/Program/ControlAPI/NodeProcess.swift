@@ -1,8 +1,9 @@
-internal import DataService
-internal import JobManagement
+internal import APIClient
 package import ClusterService
+internal import DataService
+internal import NodeRuntime
 import Platform
-package import ProgramService
+package import ProgramRuntime
 import Synchronization
 import Telemetry
 
@@ -17,13 +18,13 @@ package final class NodeProcess: Sendable {
         var isOver = false
         var isStopping = false
 
-        /// From when the node serves until its jobs are handed over.
-        var jobs: JobManager?
+        /// Whether the services have started.
+        var isServing = false
     }
 
     private let state = Mutex(State())
     private let server: ControlServer
-    private let handingOver = Mutex(())
+    private let services: HostedServices
     private let wakeup = Wakeup()
 
     /// Rings once, when it is over.
@@ -35,27 +36,28 @@ package final class NodeProcess: Sendable {
     /// Begins; `ready` gets the line that says so.
     package init(
         configuration: ClusterConfiguration,
-        runtime: ProgramRuntime,
+        runtime: RuntimeConfiguration,
         http: NodeAddress,
         access: ControlAccess,
         log: @escaping @Sendable (String) -> Void,
         ready: @escaping @Sendable (String) -> Void
     ) {
-        let node = ClusterNode(configuration: configuration, services: .hosted, log: log)
         let exporter = TraceExporter.start(variable: ProcessEnvironment.value, log: log)
         let traces = NodeTraces(entropy: SystemEntropy()) { exporter?.add($0) }
-        let data = ClusterDataLog(node)
+        let services = HostedServices(configuration: configuration, runtime: runtime, traces: traces, log: log)
+        let node = services.node
+        self.services = services
         self.server = ControlServer(
             node: node,
-            data: data,
+            data: services.data,
             runtime: runtime,
             address: http,
             access: access,
             traces: traces
         )
         let task = Task {
-            await self.serve(node, data, configuration, runtime, http, access, traces, ready)
-            self.handOver()
+            await self.serve(http, access, ready)
+            self.services.stop()
             await node.stop()
             await node.shutDown()
             exporter?.close()
@@ -67,29 +69,18 @@ package final class NodeProcess: Sendable {
     }
 
     private func serve(
-        _ node: ClusterNode,
-        _ data: ClusterDataLog,
-        _ configuration: ClusterConfiguration,
-        _ runtime: ProgramRuntime,
         _ http: NodeAddress,
         _ access: ControlAccess,
-        _ traces: NodeTraces,
         _ ready: @escaping @Sendable (String) -> Void
     ) async {
+        let node = self.services.node
         do {
             try await self.server.run { address in
                 do {
                     try await node.start(httpAddress: address.description)
                     await node.whenRemoved { self.stop() }
-                    let jobs = try JobManager(
-                        node: node,
-                        data: data,
-                        id: await node.id,
-                        host: configuration.listen.host,
-                        runtime: runtime,
-                        traces: traces
-                    )
-                    self.state.withLock { $0.jobs = jobs }
+                    try self.services.start(as: await node.id)
+                    self.state.withLock { $0.isServing = true }
                     let scheme = access.certificate == nil ? "http" : "https"
                     ready("ready \(scheme)://\(address) node \(await node.id) at \(await node.address)")
                 } catch {
@@ -118,25 +109,17 @@ package final class NodeProcess: Sendable {
         let task = self.state.withLock { state in
             state.isStopping = true
             // One that doesn't serve yet has nothing to end in order.
-            return state.jobs == nil ? state.task : nil
+            return state.isServing ? nil : state.task
         }
         task?.cancel()
         self.wakeup.signal()
     }
 
-    /// Ends what runs for the cluster, whose jobs go on elsewhere; returns when that is done, whoever does it.
-    private func handOver() {
-        self.handingOver.withLock { _ in
-            let jobs = self.state.withLock { $0.jobs.take() }
-            jobs?.stop()
-        }
-    }
-
     /// Returns when the node has stopped, with what made it stop if nobody asked for that.
     package func wait() -> String? {
         while !self.state.withLock({ $0.isOver || $0.isStopping }) { self.wakeup.wait() }
-        // The jobs first: other nodes go on with them while this one still answers.
-        self.handOver()
+        // The services stop first, so other nodes take over their work while this one still serves requests.
+        self.services.stop()
         self.server.close()
         self.endBell.wait(milliseconds: Self.answerMilliseconds)
         if !self.state.withLock({ $0.isOver }) {

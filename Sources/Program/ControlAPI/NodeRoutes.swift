@@ -16,7 +16,7 @@ struct NodeRoutes {
             return try Response.json(await self.node.status)
         }
         router.get("/openapi.json") { _, _ in
-            let body = ResponseBody(byteBuffer: .init(bytes: PackageResources.openapi_json))
+            let body = ResponseBody(byteBuffer: .init(bytes: WebAsset.bytes(of: "openapi.json")))
             return Response(status: .ok, headers: [.contentType: "application/json"], body: body)
         }
         router.get("/healthz") { _, _ in Response.text("ok\n") }

@@ -1,6 +1,6 @@
 import HTTPTypes
 import Hummingbird
-import Maps
+import RaftKV
 
 /// What a request expects of the version that a key has: `If-Match` and `If-None-Match` (RFC 9110 §13.1).
 struct Preconditions: Equatable {

@@ -1,3 +1,4 @@
+import APIClient
 import ClusterService
 import HTTPTypes
 import Hummingbird
@@ -10,12 +11,6 @@ struct Problem: Error {
     /// What was attempted, what happened, and what to do.
     let detail: String
     let headers: HTTPFields
-
-    private struct Document: Encodable {
-        let title: String
-        let status: Int
-        let detail: String
-    }
 
     init(_ status: HTTPResponse.Status, _ detail: String, headers: HTTPFields = [:]) {
         self.status = status
@@ -47,7 +42,7 @@ struct Problem: Error {
     /// As it goes to the client.
     var document: ByteBuffer {
         get throws {
-            try .json(Document(title: self.status.reasonPhrase, status: self.status.code, detail: self.detail))
+            try .json(ProblemDocument(title: self.status.reasonPhrase, status: self.status.code, detail: self.detail))
         }
     }
 

@@ -2,6 +2,7 @@ import HummingbirdCore
 import Logging
 import NIOCore
 import NIOHTTP1
+import SecureChannels
 import Synchronization
 
 /// Whether whoever sent a request still listens.
@@ -165,7 +166,11 @@ struct ReceivingChannel: ServerChildChannel {
     let base: HTTP1Channel
     let keys: KeyService
 
+    /// Nil for plain HTTP.
+    let tls: TLSContext?
+
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {
+        do { try self.tls?.secureServer(channel) } catch { return channel.eventLoop.makeFailedFuture(error) }
         let keys = self.keys
         return self.base.setup(channel: channel, logger: logger).flatMapThrowing { value in
             let pipeline = channel.pipeline.syncOperations

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import ControlAPI
 import Engine
@@ -69,8 +70,6 @@ struct ActorCommand: ToolCommand {
     @OptionGroup var watching: WatchOptions
     @OptionGroup var options: ServerOptions
 
-    private struct Sent: Decodable { let sent: Int }
-
     func perform(_ console: Console) -> CommandStatus {
         if self.sendAgain {
             do throws(ServerProblem) {
@@ -124,7 +123,7 @@ struct ActorCommand: ToolCommand {
             let program = self.program.map { "program=\(URLText.encoded($0))" }
             let parts = ["type=\(URLText.encoded(self.type))", key, program].compactMap(\.self)
             let path = "/v1/dead-letters?\(parts.joined(separator: "&"))"
-            return try ServerOptions(self.options.address).answer(.post, path, as: Sent.self).0.sent
+            return try ServerOptions(self.options.address).answer(.post, path, as: RedeliveryDocument.self).0.sent
         }
         guard let key = self.key else { return try send(nil) }
         let count = try send(ActorReport.quoted(key))

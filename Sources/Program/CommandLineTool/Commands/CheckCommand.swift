@@ -3,6 +3,7 @@ import Engine
 import FluentSyntax
 import JobPlan
 import Platform
+import WireFormat
 
 /// `weir check JOB.fl…`: says what is wrong with programs.
 struct CheckCommand: ToolCommand {

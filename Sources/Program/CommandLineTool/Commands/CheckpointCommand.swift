@@ -3,6 +3,7 @@ import CoreTypes
 import JobPlan
 import Platform
 import Storage
+import WireFormat
 
 /// `weir checkpoint`: looks at the checkpoints of a stream.
 struct CheckpointCommand: ParsableCommand {

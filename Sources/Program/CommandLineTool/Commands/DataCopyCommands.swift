@@ -1,6 +1,8 @@
+import APIClient
 import ArgumentParser
 import ClusterService
 import ControlAPI
+import DataCore
 import Environment
 import Foundation
 import Platform
@@ -108,7 +110,7 @@ enum DataSpace {
     private static let seconds: Int64 = 86_400
 
     static func checkIsPlain(_ space: String) throws {
-        guard space.hasPrefix("map:") || space.hasPrefix("queue:") else {
+        guard KeySpace.map.contains(space) || KeySpace.queue.contains(space) else {
             throw ValidationError(
                 "only maps and queues have lines, such as map:users; 'weir data save' saves everything"
             )

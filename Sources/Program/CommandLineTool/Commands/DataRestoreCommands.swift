@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import ClusterService
 import ControlAPI
@@ -71,7 +72,6 @@ struct RestoreDataCommand: ToolCommand {
     @OptionGroup var address: ServerAddress
 
     private struct Head: Decodable { let spaces: [String] }
-    private struct Removed: Decodable { let bytes: Int64 }
 
     func perform(_ console: Console) -> CommandStatus {
         var sender = SnapshotSender(self.address)
@@ -81,7 +81,7 @@ struct RestoreDataCommand: ToolCommand {
                 return .refused
             }
             let server = ServerOptions(self.address)
-            let known = Set(try server.answer(.get, "/v1/data", as: DataSizes.self).0.spaces.map(\.name))
+            let known = Set(try server.answer(.get, "/v1/data", as: DataSizesDocument.self).0.spaces.map(\.name))
             for space in spaces where known.contains(space) {
                 guard self.replace else {
                     console.note(
@@ -89,7 +89,7 @@ struct RestoreDataCommand: ToolCommand {
                     )
                     return .refused
                 }
-                _ = try server.answer(.delete, "/v1/data/\(URLText.encoded(space))", as: Removed.self)
+                _ = try server.answer(.delete, "/v1/data/\(URLText.encoded(space))", as: RemovalDocument.self)
             }
             var lines = try LineFile(self.file, lineLimit: SnapshotSender.lineLimit)
             while let line = try lines.next() { try sender.add(line) }
@@ -136,8 +136,6 @@ struct SnapshotSender {
     /// Lines that are there.
     private(set) var count = 0
 
-    private struct Done: Decodable { let version: UInt64 }
-
     init(_ address: ServerAddress) { self.options = ServerOptions(address) }
 
     var progress: String { self.count == 0 ? "nothing was done" : "\(self.count) lines before are there" }
@@ -153,7 +151,13 @@ struct SnapshotSender {
         let headers = [(name: "Idempotency-Key", value: "\(self.name)-\(self.count)")]
         for attempt in 1...Self.attemptLimit {
             do throws(ServerProblem) {
-                _ = try self.options.answer(.post, "/v1/snapshot", body: self.part, headers: headers, as: Done.self)
+                _ = try self.options.answer(
+                    .post,
+                    "/v1/snapshot",
+                    body: self.part,
+                    headers: headers,
+                    as: VersionDocument.self
+                )
                 break
             } catch {
                 guard error.isPassing, attempt < Self.attemptLimit else { throw error }

@@ -1,9 +1,11 @@
-internal import JobManagement
+internal import APIClient
 import ArgumentParser
 import ControlAPI
 import FluentSyntax
+internal import JobManagement
 import JobsCore
-import ProgramService
+internal import NodeRuntime
+import ProgramRuntime
 
 /// `weir eval [FILE]`: runs a program here that acts on a cluster.
 struct EvalCommand: ToolCommand {

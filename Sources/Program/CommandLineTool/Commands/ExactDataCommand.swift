@@ -1,6 +1,8 @@
+import APIClient
 import ArgumentParser
 import ControlAPI
 import CoreTypes
+import DataCore
 import Foundation
 
 /// `weir data`: what programs keep in a cluster.
@@ -24,22 +26,12 @@ struct ExactDataCommand: ParsableCommand {
 }
 
 /// What a node says of the data.
-struct DataSizes: Decodable {
-    struct Space: Decodable {
-        let name: String
-        let rows: Int64
-        let items: Int64
-        let bytes: Int64
-    }
-
-    let spaces: [Space]
-    let bytes: Int64
-
+extension DataSizesDocument {
     var table: String {
         // The others are what jobs run and clients wait for.
         let own = self.spaces.filter { $0.name.contains(":") }
         guard !own.isEmpty else { return "no program keeps anything\n" }
-        let rows = own.map { [$0.name, "\($0.rows)", "\($0.items)", Quantity.bytes($0.bytes)] }
+        let rows = own.map { [$0.name, "\($0.rows)", "\($0.items)", Quantity.bytes(Int64($0.bytes))] }
         return TextTable.text([["SPACE", "ROWS", "ITEMS", "SIZE"]] + rows)
     }
 }
@@ -59,7 +51,7 @@ struct ListSpacesCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         self.watching.show(console) {
-            switch self.options.ask(.get, "/v1/data", as: DataSizes.self, console) {
+            switch self.options.ask(.get, "/v1/data", as: DataSizesDocument.self, console) {
             case .failure(let problem): .init(problem)
             case .success(let sizes): .init(self.options.json ? nil : MarkedText(sizes.table))
             }
@@ -90,8 +82,6 @@ struct RemoveDataCommand: ToolCommand {
 
     @OptionGroup var address: ServerAddress
 
-    private struct Removed: Decodable { let bytes: Int64 }
-
     func validate() throws {
         guard !self.spaces.isEmpty || self.program != nil else {
             throw ValidationError("name the spaces to remove, as weir data lists them, or a --program")
@@ -102,10 +92,10 @@ struct RemoveDataCommand: ToolCommand {
         let server = ServerOptions(self.address)
         var spaces = self.spaces
         if let program {
-            switch server.ask(.get, "/v1/data", as: DataSizes.self, console) {
+            switch server.ask(.get, "/v1/data", as: DataSizesDocument.self, console) {
             case .failure(let problem): return problem.status
             case .success(let sizes):
-                let own = ["actor:", "dead:", "copy:", "super:", "place:", "will:"].map { $0 + program }
+                let own = KeySpace.ofActors.map { $0.name(of: program) }
                 let known = sizes.spaces.map(\.name).filter { own.contains($0) }
                 guard !known.isEmpty else {
                     console.note(
@@ -117,7 +107,7 @@ struct RemoveDataCommand: ToolCommand {
             }
         }
         for space in spaces {
-            switch server.ask(.delete, "/v1/data/\(URLText.encoded(space))", as: Removed.self, console) {
+            switch server.ask(.delete, "/v1/data/\(URLText.encoded(space))", as: RemovalDocument.self, console) {
             case .failure(let problem): return problem.status
             case .success(let removed): console.write("removed \(space): \(Quantity.bytes(removed.bytes))")
             }

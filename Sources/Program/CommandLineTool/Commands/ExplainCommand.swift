@@ -2,7 +2,8 @@ import ArgumentParser
 import ConnectorCatalog
 import FluentSyntax
 import JobPlan
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// `weir explain JOB.fl`: shows the plans of a program's jobs.
 struct ExplainCommand: ToolCommand {

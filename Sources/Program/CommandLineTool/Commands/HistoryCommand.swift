@@ -2,6 +2,7 @@ import ArgumentParser
 import Environment
 import JobPlan
 import Platform
+import WireFormat
 
 /// `weir history FILE`: judges what clients of a replicated store saw.
 struct HistoryCommand: ToolCommand {

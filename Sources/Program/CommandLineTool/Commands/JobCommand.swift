@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import ControlAPI
 import Platform
@@ -33,7 +34,7 @@ struct JobCommand: ToolCommand {
         if self.program { return self.showProgram(console) }
         guard !self.wait else { return JobWait(id: self.id, options: self.options, console: console).run() }
         return self.watching.show(console) {
-            switch self.options.ask(.get, "/v1/jobs/\(self.id)", as: JobAnswer.self, console) {
+            switch self.options.ask(.get, "/v1/jobs/\(self.id)", as: JobDocument.self, console) {
             case .failure(let problem):
                 .init(nil, problem.status, isLast: problem.status != .undecided)
             case .success(let job):
@@ -42,13 +43,8 @@ struct JobCommand: ToolCommand {
         }
     }
 
-    private struct ProgramText: Decodable {
-        let name: String
-        let source: String
-    }
-
     private func showProgram(_ console: Console) -> CommandStatus {
-        switch self.options.ask(.get, "/v1/jobs/\(self.id)/program", as: ProgramText.self, console) {
+        switch self.options.ask(.get, "/v1/jobs/\(self.id)/program", as: SubmissionDocument.self, console) {
         case .failure(let problem): return problem.status
         case .success(let program):
             if !self.options.json { console.write(text: program.source) }
@@ -57,7 +53,7 @@ struct JobCommand: ToolCommand {
     }
 }
 
-extension JobAnswer {
+extension JobDocument {
     /// For people, now.
-    var report: JobAnswerReport { JobAnswerReport(job: self, now: SystemWallClock().millisecondsSince1970) }
+    var report: JobDocumentReport { JobDocumentReport(job: self, now: SystemWallClock().millisecondsSince1970) }
 }

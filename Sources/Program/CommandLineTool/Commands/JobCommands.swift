@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import ClusterService
 import ControlAPI
@@ -7,7 +8,7 @@ import Foundation
 import JobPlan
 import JobsCore
 import Platform
-import ProgramService
+import ProgramRuntime
 
 /// `weir submit JOB.fl`: has a program run by a cluster.
 struct SubmitCommand: ToolCommand {
@@ -169,7 +170,7 @@ struct SubmitCommand: ToolCommand {
         guard let body = try? JSONEncoder().encode(submission) else { return .refused }  // texts always encode
         var quiet = self.options
         quiet.json = self.options.json && !self.wait
-        switch quiet.ask(.post, "/v1/jobs", body: Array(body), as: JobAnswer.self, console) {
+        switch quiet.ask(.post, "/v1/jobs", body: Array(body), as: JobDocument.self, console) {
         case .failure(let problem): return problem.status
         case .success(let job):
             for remark in job.remarks ?? [] { console.note("warning: \(remark)") }
@@ -198,7 +199,7 @@ struct CancelCommand: ToolCommand {
     @OptionGroup var options: ServerOptions
 
     func perform(_ console: Console) -> CommandStatus {
-        switch self.options.ask(.delete, "/v1/jobs/\(self.id)", as: JobAnswer.self, console) {
+        switch self.options.ask(.delete, "/v1/jobs/\(self.id)", as: JobDocument.self, console) {
         case .failure(let problem): return problem.status
         case .success(let job):
             guard !self.options.json else { return .done }
@@ -222,16 +223,10 @@ struct ResultsCommand: ToolCommand {
 
     @OptionGroup var options: ServerOptions
 
-    private struct Page: Decodable {
-        let lines: [String]
-        let next: String
-        let isOpen: Bool
-    }
-
     func perform(_ console: Console) -> CommandStatus {
         var path = "/v1/jobs/\(self.id)/results"
         while console.outputFailure == nil {
-            switch self.options.ask(.get, path, as: Page.self, console) {
+            switch self.options.ask(.get, path, as: ResultPageDocument.self, console) {
             case .failure(let problem): return problem.status
             case .success(let page):
                 if !self.options.json { for line in page.lines { console.write(line) } }
@@ -270,7 +265,7 @@ struct RescaleCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         let body = Array("{\"parallelism\": \(self.parallelism)}".utf8)
         let path = "/v1/jobs/\(self.id)/rescale"
-        switch self.options.ask(.post, path, body: body, seconds: Self.seconds, as: JobAnswer.self, console) {
+        switch self.options.ask(.post, path, body: body, seconds: Self.seconds, as: JobDocument.self, console) {
         case .failure(let problem): return problem.status
         case .success(let job):
             if !self.options.json { console.write(job.id) }

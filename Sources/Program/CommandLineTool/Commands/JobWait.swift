@@ -1,3 +1,4 @@
+import APIClient
 import ControlAPI
 import Environment
 private import Glibc
@@ -33,7 +34,7 @@ struct JobWait {
         let path = "/v1/jobs/\(self.id)?wait=\(self.console.showsBars ? 1 : 5)s"
         while true {
             do {
-                let (job, text) = try self.options.answer(.get, path, seconds: 60, as: JobAnswer.self)
+                let (job, text) = try self.options.answer(.get, path, seconds: 60, as: JobDocument.self)
                 (answeredAt, isAway) = (clock.now, false)
                 guard job.hasEnded else {
                     self.show(job, &way, at: clock.now)
@@ -56,14 +57,14 @@ struct JobWait {
 
     /// What was said of the way.
     private struct ShownWay {
-        var restartCount = 0
+        var restartCount: UInt32 = 0
         var headline = ""
         var at: Duration
 
         init(at moment: Duration) { self.at = moment }
     }
 
-    private func show(_ job: JobAnswer, _ way: inout ShownWay, at now: Duration) {
+    private func show(_ job: JobDocument, _ way: inout ShownWay, at now: Duration) {
         let report = job.report
         // Whoever waits learns at once that something goes wrong.
         if let restarts = job.restarts, restarts.count > way.restartCount, let reason = report.newestRestart {

@@ -1,3 +1,4 @@
+import APIClient
 import ArgumentParser
 import ControlAPI
 import Platform
@@ -25,15 +26,6 @@ struct LogsCommand: ToolCommand {
 
     private static let pauseMilliseconds: Int64 = 1_000
 
-    private struct Answer: Decodable {
-        struct Log: Decodable {
-            let node: Int
-            let text: String
-        }
-
-        let logs: [Log]
-    }
-
     func validate() throws {
         guard !self.follow || !self.options.json else {
             throw ValidationError("--follow prints text as it comes: leave out --json")
@@ -42,7 +34,7 @@ struct LogsCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         guard !self.follow else { return self.followLogs(console) }
-        switch self.options.ask(.get, "/v1/jobs/\(self.id)/logs", as: Answer.self, console) {
+        switch self.options.ask(.get, "/v1/jobs/\(self.id)/logs", as: LogsDocument.self, console) {
         case .failure(let problem): return problem.status
         case .success(let answer):
             guard !self.options.json else { return .done }
@@ -56,14 +48,14 @@ struct LogsCommand: ToolCommand {
 
     private func followLogs(_ console: Console) -> CommandStatus {
         let wakeup = Wakeup()
-        var texts: [Int: FollowedText] = [:]
-        var shownNode: Int?
+        var texts: [UInt32: FollowedText] = [:]
+        var shownNode: UInt32?
         var isAway = false
         while console.outputFailure == nil {
             do {
                 // What is said until then is in the logs that are read behind it.
-                let hasEnded = try self.options.answer(.get, "/v1/jobs/\(self.id)", as: JobAnswer.self).0.hasEnded
-                let logs = try self.options.answer(.get, "/v1/jobs/\(self.id)/logs", as: Answer.self).0.logs
+                let hasEnded = try self.options.answer(.get, "/v1/jobs/\(self.id)", as: JobDocument.self).0.hasEnded
+                let logs = try self.options.answer(.get, "/v1/jobs/\(self.id)/logs", as: LogsDocument.self).0.logs
                 isAway = false
                 for log in logs {
                     let news = texts[log.node, default: FollowedText()].news(in: log.text)

@@ -8,7 +8,7 @@ import Credentials
 import JobsCore
 import PathCalls
 import Platform
-import ProgramService
+import ProgramRuntime
 
 /// `weir node`: a member of a cluster, until it is stopped.
 struct NodeCommand: ToolCommand {
@@ -148,8 +148,8 @@ struct NodeCommand: ToolCommand {
     }
 
     /// Programs run with the connectors of this build.
-    static var runtime: ProgramRuntime {
-        ProgramRuntime(
+    static var runtime: RuntimeConfiguration {
+        RuntimeConfiguration(
             connectors: { ConnectorCatalog(defaults: ConnectorDefaults.values($0)) },
             checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
         )

@@ -1,11 +1,12 @@
-internal import JobManagement
 import ArgumentParser
 import ConnectorCatalog
 import ConnectorKit
 import FluentSyntax
+internal import JobManagement
 import JobsCore
+internal import NodeRuntime
 import Platform
-import ProgramService
+import ProgramRuntime
 
 /// `weir run JOB.fl`: runs a program and its jobs in this process.
 struct RunCommand: ToolCommand {

@@ -1,8 +1,9 @@
+import APIClient
 import ArgumentParser
 import ControlAPI
 import Foundation
 import Platform
-import ProgramService
+import ProgramRuntime
 import Storage
 
 /// `weir savepoint ORIGIN TARGET`.
@@ -43,8 +44,6 @@ struct SavepointCommand: ToolCommand {
     /// Large states take their time.
     private static let seconds: Int64 = 3_600
 
-    private struct Answer: Decodable { let savepoints: [String] }
-
     func perform(_ console: Console) -> CommandStatus {
         ServerOptions.isJob(self.origin) ? self.copyJob(console) : self.copyDirectory(console)
     }
@@ -53,7 +52,14 @@ struct SavepointCommand: ToolCommand {
         // Texts always encode.
         guard let body = try? JSONEncoder().encode(["directory": self.target]) else { return .refused }
         let path = "/v1/jobs/\(self.origin)/savepoint"
-        switch self.options.ask(.post, path, body: Array(body), seconds: Self.seconds, as: Answer.self, console) {
+        switch self.options.ask(
+            .post,
+            path,
+            body: Array(body),
+            seconds: Self.seconds,
+            as: SavepointsDocument.self,
+            console
+        ) {
         case .failure(let problem): return problem.status
         case .success(let answer):
             if !self.options.json { for path in answer.savepoints { console.write(path) } }

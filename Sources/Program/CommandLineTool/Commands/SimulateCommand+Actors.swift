@@ -2,7 +2,8 @@ import ActorSimulation
 import ConnectorCatalog
 import FluentSyntax
 import JobPlan
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// A program with actors, whose messages come in another order each time.
 extension SimulateCommand {

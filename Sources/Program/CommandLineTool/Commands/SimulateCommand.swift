@@ -1,12 +1,13 @@
 import ArgumentParser
 import ConnectorCatalog
-import JobsCore
 import CoreTypes
 import FluentSyntax
-import JobPlan
 import JobExecution
+import JobPlan
+import JobsCore
 import Platform
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// `weir sim FILE.fl`: runs jobs and actors on a cluster that is simulated, and faulty.
 struct SimulateCommand: ToolCommand {

@@ -1,10 +1,12 @@
+import APIClient
 import ArgumentParser
 import ControlAPI
+import Environment
 import JobPlan
 import JobsCore
-import Environment
 import Platform
 import Storage
+import WireFormat
 
 /// `weir why DIR`: says why a stream is slow, late or stuck.
 struct WhyCommand: ToolCommand {
@@ -62,10 +64,9 @@ struct WhyCommand: ToolCommand {
     private func askCluster(_ console: Console) -> CommandStatus {
         var quiet = self.options
         quiet.json = false
-        switch quiet.ask(.get, "/v1/jobs/\(self.place)", as: Answer.self, console) {
+        switch quiet.ask(.get, "/v1/jobs/\(self.place)", as: JobDocument.self, console) {
         case .failure(let problem): return problem.status
-        case .success(let answer):
-            let job = answer.job
+        case .success(let job):
             guard let progress = job.progress else {
                 // For programs there is an object for each stream, and none is known.
                 if self.options.json { console.note(job.text) } else { console.write(job.report.text) }
@@ -77,7 +78,7 @@ struct WhyCommand: ToolCommand {
                 console.write(text)
             }
             self.show(progress.statuses, console)
-            for report in answer.batches.map(BatchStatusReport.init) {
+            for report in (progress.batches ?? []).map({ BatchStatusReport($0.status) }) {
                 console.write(self.options.json ? report.json : report.text)
             }
             self.showActors(of: job.program, console)
@@ -103,23 +104,6 @@ struct WhyCommand: ToolCommand {
         if let reason = letters.flatMap({ ActorReport.failure(of: worst, in: $0) }) {
             console.write("  \(PlainText.line(reason))")
             console.write("  weir actor \(PlainText.line(worst)) --send-again sends them once more")
-        }
-    }
-
-    /// A job with the figures of its batch jobs.
-    private struct Answer: Decodable {
-        let job: JobAnswer
-
-        /// None from a node of an older version.
-        let batches: [BatchStatus]
-
-        private struct Progress: Decodable { let batches: [BatchStatus]? }
-        private enum CodingKeys: String, CodingKey { case progress }
-
-        init(from decoder: any Decoder) throws {
-            self.job = try JobAnswer(from: decoder)
-            let members = try decoder.container(keyedBy: CodingKeys.self)
-            self.batches = try members.decodeIfPresent(Progress.self, forKey: .progress)?.batches ?? []
         }
     }
 

@@ -3,7 +3,7 @@ import ConnectorCatalog
 import JobsCore
 import JobExecution
 import Platform
-import ProgramService
+import ProgramRuntime
 import SecureChannels
 import WorkerService
 

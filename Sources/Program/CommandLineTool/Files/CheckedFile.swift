@@ -1,7 +1,7 @@
 import ConnectorCatalog
 import FluentSyntax
 import JobPlan
-import ProgramService
+import ProgramRuntime
 
 /// A program that was read and checks.
 struct CheckedFile: Sendable {

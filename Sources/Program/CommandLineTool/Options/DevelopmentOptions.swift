@@ -2,7 +2,7 @@ import CoreTypes
 import ArgumentParser
 import ConnectorCatalog
 import ConnectorKit
-import ProgramService
+import ProgramRuntime
 
 /// How `weir run` is given a broker of its own.
 struct DevelopmentOptions: ParsableArguments {

@@ -2,6 +2,7 @@ import ArgumentParser
 import CoreTypes
 import Credentials
 import JobPlan
+import WireFormat
 
 /// How a join token is made and shown.
 struct JoinTokenOptions: ParsableArguments {

@@ -2,7 +2,7 @@ import ArgumentParser
 import FluentSyntax
 import JobPlan
 import JobsCore
-import ProgramService
+import ProgramRuntime
 
 /// What commands that look at a program's jobs have in common.
 struct ProgramOptions: ParsableArguments {

@@ -1,10 +1,11 @@
-internal import JobsCore
+internal import APIClient
 import ArgumentParser
 import ClusterService
 import ControlAPI
 import Foundation
+internal import JobsCore
 import Platform
-import ProgramService
+import ProgramRuntime
 
 /// Which node a command asks.
 struct ServerAddress: ParsableArguments {
@@ -161,8 +162,4 @@ extension ServerProblem {
             isMissing: answer.status == 404
         )
     }
-}
-
-private struct ProblemDocument: Decodable {
-    let detail: String
 }

@@ -1,6 +1,6 @@
 import ArgumentParser
 import FluentSyntax
-import ProgramService
+import ProgramRuntime
 
 /// What `weir run` can be told about streams.
 struct StreamingArguments: ParsableArguments {

@@ -2,8 +2,9 @@ import CoreTypes
 import JobExecution
 import JobPlan
 import Platform
-import ProgramService
+import ProgramRuntime
 import Synchronization
+import WireFormat
 
 /// Shows what a run's jobs do, and remembers what they did.
 final class RunReporter: RunObserver {

@@ -1,7 +1,8 @@
 import ActorSimulation
 import CoreTypes
 import JobPlan
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// What came of runs of a program with actors, for people or programs.
 struct ActorStoryReport {

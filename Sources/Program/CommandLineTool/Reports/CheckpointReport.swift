@@ -1,6 +1,7 @@
 import CoreTypes
 import JobPlan
 import Storage
+import WireFormat
 
 /// What is in a checkpoint, for people and for programs.
 struct CheckpointReport {

@@ -2,6 +2,7 @@ import CoreTypes
 import Engine
 import FluentSyntax
 import JobPlan
+import WireFormat
 
 /// What is to be said about the combiner of one job.
 struct CombinerReport: Sendable {

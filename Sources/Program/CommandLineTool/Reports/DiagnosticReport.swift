@@ -1,5 +1,6 @@
 import FluentSyntax
 import JobPlan
+import WireFormat
 
 /// The diagnostics of one program, as people and as programs read them.
 struct DiagnosticReport: Sendable {

@@ -1,5 +1,6 @@
 import JobPlan
 import Linearizability
+import WireFormat
 
 /// What `weir history` says, whatever the history is about.
 struct HistoryAnswer {

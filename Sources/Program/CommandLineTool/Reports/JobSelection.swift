@@ -1,6 +1,8 @@
+import APIClient
 import CoreTypes
 import Foundation
-import ProgramService
+import JobExecution
+import ProgramRuntime
 
 /// Some of the jobs of a cluster, and how they are listed.
 struct JobSelection {
@@ -16,18 +18,19 @@ struct JobSelection {
 
     var isAll: Bool { self.states.isEmpty && self.last == nil }
 
-    private func matches(_ job: JobAnswer) -> Bool {
-        self.states.isEmpty || self.states.contains(job.state) || (job.isFailing && self.states.contains("failing"))
+    private func matches(_ job: JobDocument) -> Bool {
+        self.states.isEmpty || self.states.contains(job.state.rawValue)
+            || (job.isFailing && self.states.contains("failing"))
     }
 
     /// The places of those that are shown, in the order of the jobs.
-    private func places(in jobs: [JobAnswer]) -> (shown: ArraySlice<Int>, matching: Int) {
+    private func places(in jobs: [JobDocument]) -> (shown: ArraySlice<Int>, matching: Int) {
         let matching = jobs.indices.filter { self.matches(jobs[$0]) }
         return (matching.suffix(self.last ?? .max), matching.count)
     }
 
     /// The same of the answer that the jobs were read from, whose objects stay as they are.
-    func json(of jobs: [JobAnswer], in text: String) throws -> String {
+    func json(of jobs: [JobDocument], in text: String) throws -> String {
         let all = try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [Any] ?? []
         let shown = self.places(in: jobs).shown.filter { all.indices.contains($0) }.map { all[$0] }
         let options: JSONSerialization.WritingOptions = [.sortedKeys, .withoutEscapingSlashes]
@@ -35,7 +38,7 @@ struct JobSelection {
     }
 
     /// A line for each; below one that begins again and again, why.
-    func table(of jobs: [JobAnswer], now: Int64) -> MarkedText {
+    func table(of jobs: [JobDocument], now: Int64) -> MarkedText {
         let (places, matching) = self.places(in: jobs)
         guard !places.isEmpty else {
             return MarkedText(jobs.isEmpty ? "no jobs" : "no jobs that are \(self.states.joined(separator: " or "))")
@@ -44,7 +47,7 @@ struct JobSelection {
         let head = ["JOB", "STATE", "RUNS", "SUBMITTED", "TOOK", "PROGRAM"]
         let rows = shown.map { job in
             [
-                job.id, job.isFailing ? "\(job.state), failing" : job.state, String(job.runs),
+                job.id, job.isFailing ? "\(job.state), failing" : job.state.rawValue, String(job.runs),
                 job.submittedAt.map { Timestamp.text($0 / 1_000 * 1_000) } ?? "",
                 job.duration(at: now).map { Quantity.estimate(.milliseconds($0)) } ?? "",
                 PlainText.line(job.program),
@@ -59,14 +62,14 @@ struct JobSelection {
         text.add(lines[0])
         for (job, line) in zip(shown, lines.dropFirst()) {
             text.add(line, isProblem: job.isFailing)
-            guard job.isFailing, let reason = JobAnswerReport(job: job, now: now).newestRestart else { continue }
+            guard job.isFailing, let reason = JobDocumentReport(job: job, now: now).newestRestart else { continue }
             text.add("  \(reason)", isProblem: true)
         }
         return text
     }
 }
 
-extension JobAnswer {
+extension JobDocument {
     /// Milliseconds from its submission to its end, or until now; nil where nobody knows.
     func duration(at now: Int64) -> Int64? {
         guard let submittedAt, let end = self.hasEnded ? self.result?.endedAt : now else { return nil }

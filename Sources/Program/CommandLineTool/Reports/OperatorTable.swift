@@ -1,6 +1,7 @@
-import JobsCore
 import CoreTypes
 import JobPlan
+import JobsCore
+import WireFormat
 
 /// A line for each operator of a job that runs: that which is busy while those before it wait holds the others back.
 struct OperatorTable {

@@ -1,8 +1,9 @@
-import JobsCore
 import CoreTypes
 import FluentSyntax
 import JobExecution
 import JobPlan
+import JobsCore
+import WireFormat
 
 /// What a run did, for programs: the object that `--json` prints.
 struct RunReport: Sendable {

@@ -1,6 +1,7 @@
 import CoreTypes
 import JobPlan
 import JobsCore
+import WireFormat
 
 /// The figures of a stream for programs, and what they mean for people.
 struct StreamStatusReport {

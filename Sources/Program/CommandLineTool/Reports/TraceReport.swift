@@ -1,5 +1,6 @@
-import CoreTypes
+import APIClient
 import ControlAPI
+import CoreTypes
 
 /// A trace for people: a line for each span, below the one that it is a part of, with a lane that shows when it was.
 struct TraceReport {

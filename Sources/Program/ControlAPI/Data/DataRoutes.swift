@@ -1,3 +1,4 @@
+import APIClient
 import DataCore
 import Engine
 import FoundationEssentials
@@ -39,17 +40,9 @@ struct DataRoutes {
         let store = try await self.data.copy()
         let sizes = try await NIOThreadPool.singleton.runIfActive { store.sizes }
         let spaces = sizes.sorted { $0.key < $1.key }.map { name, size in
-            var document = JSONObjectText()
-            document.add("name", name)
-            document.add("rows", size.rowCount)
-            document.add("items", size.itemCount)
-            document.add("bytes", size.byteCount)
-            return document.text
+            DataSizesDocument.Space(name: name, rows: size.rowCount, items: size.itemCount, bytes: size.byteCount)
         }
-        var document = JSONObjectText()
-        document.add("spaces", list: spaces)
-        document.add("bytes", store.byteCount)
-        return MapRoutes.response(document.text)
+        return try .json(DataSizesDocument(spaces: spaces, bytes: store.byteCount))
     }
 
     private func remove(_ space: String) async throws -> Response {
@@ -67,7 +60,7 @@ struct DataRoutes {
                 for: nil
             )
         }
-        return MapRoutes.response("{\"bytes\":\(bytes)}")
+        return try .json(RemovalDocument(bytes: Int64(bytes)))
     }
 
     // MARK: Snapshots
@@ -101,6 +94,6 @@ struct DataRoutes {
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem.otherVersions
         }
-        return MapRoutes.response("{\"version\":\(version)}")
+        return try .json(VersionDocument(version: version))
     }
 }

@@ -1,7 +1,8 @@
+import APIClient
 import ActorsCore
-package import ClusterService
-package import DataCore
-package import DataService
+internal import ClusterService
+internal import DataCore
+internal import DataService
 import HTTPTypes
 import Hummingbird
 import NIOCore
@@ -55,38 +56,5 @@ struct LogRoutes {
             headers: [.contentType: "application/octet-stream"],
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: bytes))
         )
-    }
-}
-
-/// The other end: it answers before it returns, and has no copy to show.
-extension RemoteCluster: DataLog {
-    package func commit(_ requests: [DataRequest]) {
-        for request in requests {
-            request.give(
-                self.post(DataCommand.transact(request.transaction).encoded, to: "transactions").map {
-                    DataOutcome($0) ?? .unreadable
-                }
-            )
-        }
-    }
-
-    package func ask(_ query: DataQuery, _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void) {
-        give(self.post(query.encoded, to: "queries"))
-    }
-
-    package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
-        give(self.post(question, to: "surveys").map { [$0] })
-    }
-
-    package func add(_ follower: any DataFollower) {}
-    package func remove(_ follower: any DataFollower) {}
-    package func show(to follower: any DataFollower) {}
-
-    private func post(_ body: [UInt8], to name: String) -> Result<[UInt8], ClusterError> {
-        Result { () throws(ClusterError) in
-            let answer = try self.impatient.ask(.post, LogRoutes.path + name, body: body)
-            guard answer.status == 200 else { throw .refused("the node has no exact data: upgrade it") }
-            return answer.body
-        }
     }
 }

@@ -1,8 +1,9 @@
 import DataCore
 import HTTPTypes
 import Hummingbird
-import Maps
 import NIOCore
+import RaftKV
+import WireFormat
 
 /// The maps of programs, as they have them: keys and values are those of the language, written as JSON.
 ///
@@ -78,18 +79,15 @@ struct MapRoutes {
             prefix: prefix.isEmpty ? [] : try ValueDocument.encodedKey(text: prefix.utf8),
             after: try RequestPath.after(of: request)
         )
-        var document = JSONObjectText()
-        document.add(
-            "items",
-            list: page.elements.map { key, row in
-                var item = JSONObjectText()
-                item.add("key", json: ValueDocument.json(of: Array(key.key)))
-                item.add("value", json: ValueDocument.json(of: row.value))
-                item.add("version", row.version)
-                return item.text
-            }
-        )
-        if !page.isLast, let last = page.elements.last { document.add("next", RequestPath.cursor(of: last.key)) }
+        let items = page.elements.map { key, row in
+            JSONValue([
+                "key": ValueDocument.member(Array(key.key)),
+                "value": ValueDocument.member(row.value),
+                "version": .count(row.version),
+            ])
+        }
+        let next = page.isLast ? nil : page.elements.last.map { JSONValue.string(RequestPath.cursor(of: $0.key)) }
+        let document = JSONValue(["items": .array(items), "next": next])
         return Self.response(document.text)
     }
 

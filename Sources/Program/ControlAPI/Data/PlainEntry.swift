@@ -1,6 +1,7 @@
 import DataCore
 import Engine
 import FoundationEssentials
+import WireFormat
 
 /// Entries of maps and queues as people write them: `{"key":"ann","value":{"age":30}}`, and an item without a key.
 ///
@@ -11,10 +12,11 @@ package enum PlainEntry {
         let entries: [DataStore.Entry]
         do { entries = try SnapshotLines.entries(in: line) } catch { throw PlainEntryError(reason: error.detail) }
         guard let entry = entries.first else { return nil }
-        var document = JSONObjectText()
-        if entry.kind == .row { document.add("key", json: ValueDocument.json(of: Array(entry.key.key))) }
-        document.add("value", json: ValueDocument.json(of: entry.content))
-        if let milliseconds = entry.milliseconds { document.add("milliseconds", milliseconds) }
+        let document = JSONValue([
+            "key": entry.kind == .row ? ValueDocument.member(Array(entry.key.key)) : nil,
+            "value": ValueDocument.member(entry.content),
+            "milliseconds": entry.milliseconds.map { .count($0) },
+        ])
         return document.text
     }
 

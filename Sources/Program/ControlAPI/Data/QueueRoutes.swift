@@ -1,6 +1,7 @@
 import DataCore
 import HTTPTypes
 import Hummingbird
+import WireFormat
 
 /// The queues of programs.
 ///
@@ -70,12 +71,13 @@ struct QueueRoutes {
         }
         let extent = try await self.data.extent(of: queue)
         let page = try await self.data.items(of: queue, after: number)
-        var document = JSONObjectText()
-        document.add("free", extent.freeCount)
-        document.add("leased", extent.heldCount)
-        document.add("delayed", extent.delayedCount)
-        document.add("items", list: page.elements.map { Self.document(of: $0) })
-        if !page.isLast, let last = page.elements.last { document.add("next", "\(last.number)") }
+        let document = JSONValue([
+            "free": .count(extent.freeCount),
+            "leased": .count(extent.heldCount),
+            "delayed": .count(extent.delayedCount),
+            "items": .array(page.elements.map { .encoded(Self.document(of: $0)) }),
+            "next": page.isLast ? nil : page.elements.last.map { .string("\($0.number)") },
+        ])
         return MapRoutes.response(document.text)
     }
 
@@ -179,10 +181,10 @@ struct QueueRoutes {
     }
 
     static func document(of item: QueueItem) -> String {
-        var document = JSONObjectText()
-        document.add("item", "\(item.number)-\(item.attempt)")
-        document.add("value", json: ValueDocument.json(of: item.content))
-        document.add("attempt", item.attempt)
-        return document.text
+        JSONValue([
+            "item": .string("\(item.number)-\(item.attempt)"),
+            "value": ValueDocument.member(item.content),
+            "attempt": .count(item.attempt),
+        ]).text
     }
 }

@@ -4,7 +4,7 @@ import HummingbirdCore
 
 /// A request with an `Idempotency-Key`: a row says what it was answered, written with what it did.
 struct RememberedRequest: Sendable {
-    static let space = "request"
+    static let space = KeySpace.requests.rawValue
 
     /// For so long the same request isn't done again.
     static let milliseconds: Int64 = 600_000

@@ -1,3 +1,4 @@
+import APIClient
 import DataCore
 import Engine
 import FluentSyntax

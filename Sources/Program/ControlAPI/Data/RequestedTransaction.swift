@@ -1,6 +1,7 @@
 import DataCore
 import Engine
 import HTTPTypes
+import WireFormat
 
 /// Several operations that somebody asks for, of which all count or none.
 ///
@@ -234,10 +235,7 @@ struct RequestedTransaction: Sendable {
     }
 
     fileprivate static func text(of value: String, version: UInt64?) -> String {
-        var document = JSONObjectText()
-        document.add("value", json: value)
-        if let version { document.add("version", version) }
-        return document.text
+        JSONValue(["value": .encoded(value), "version": version.map { .count($0) }]).text
     }
 
     private static func failedTest(_ entry: Entry?) -> Refusal {

@@ -3,7 +3,8 @@ import DataCore
 import Engine
 import FoundationEssentials
 import HTTPTypes
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// A copy of the data as lines of JSON, some at a time.
 ///
@@ -54,9 +55,7 @@ struct SnapshotLines: Sendable {
             }
             switch self.place {
             case .start:
-                var document = JSONObjectText()
-                document.add("spaces", list: self.spaces.map { JSONObjectText.quoted($0) })
-                text += document.text + "\n"
+                text += JSONValue(["spaces": .array(self.spaces.map { .string($0) })]).text + "\n"
                 self.place = .bucket(.row, 0)
             case .bucket(let kind, let number) where number < DataKey.bucketCount:
                 self.entries = self.store.entries(kind, inBucket: number, of: self.isWanted.contains)[...]
@@ -73,11 +72,12 @@ struct SnapshotLines: Sendable {
     }
 
     static func line(of entry: DataStore.Entry) -> String {
-        var document = JSONObjectText()
-        document.add(entry.kind == .row ? "row" : "item", entry.key.space)
-        document.add("key", Data(entry.key.key).base64EncodedString())
-        document.add("value", Data(entry.content).base64EncodedString())
-        if let milliseconds = entry.milliseconds { document.add("milliseconds", milliseconds) }
+        let document = JSONValue([
+            entry.kind == .row ? "row" : "item": .string(entry.key.space),
+            "key": .string(Data(entry.key.key).base64EncodedString()),
+            "value": .string(Data(entry.content).base64EncodedString()),
+            "milliseconds": entry.milliseconds.map { .count($0) },
+        ])
         return document.text + "\n"
     }
 

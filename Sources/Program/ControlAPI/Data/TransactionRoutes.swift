@@ -1,6 +1,7 @@
 import DataCore
 import HTTPTypes
 import Hummingbird
+import WireFormat
 
 /// `POST /v1/transactions`: operations on maps and queues of which all count or none, and that see the state of one moment.
 ///
@@ -42,9 +43,9 @@ struct TransactionRoutes {
         var answer: TransactionBatch.Answer?
         if requested.isReading || !self.line.isMeant(member) { answer = try await self.commitAlone(member) }
         if answer == nil { answer = try await self.line.commit(member) }
-        var document = JSONObjectText()
-        document.add("results", json: answer?.text ?? "[]")
-        if let version = answer?.version { document.add("version", version) }
+        let document = JSONValue([
+            "results": .encoded(answer?.text ?? "[]"), "version": answer?.version.map { .count($0) },
+        ])
         return MapRoutes.response(document.text)
     }
 

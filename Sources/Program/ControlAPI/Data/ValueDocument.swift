@@ -2,6 +2,7 @@ import DataCore
 import Engine
 import FoundationEssentials
 import HTTPTypes
+import WireFormat
 
 /// Values as the data have them, encoded, and as JSON, as requests and answers do.
 enum ValueDocument {
@@ -80,39 +81,14 @@ enum ValueDocument {
         self.decode(encoded) { value, _ in self.json(of: value) } ?? "null"
     }
 
+    /// An encoded value as a member of a larger document.
+    static func member(_ encoded: [UInt8]) -> JSONValue { .encoded(self.json(of: encoded)) }
+
     static func json(of value: Value) -> String {
         var buffer = ByteBuffer()
         var json = ValueJSON()
         json.namesFunctions = true
         guard (try? json.append(value, to: &buffer)) != nil else { return "null" }
         return buffer.bytes.string
-    }
-}
-
-/// An object of JSON of which some members are JSON already.
-struct JSONObjectText {
-    private var members: [String] = []
-
-    init() {}
-
-    var text: String { "{\(self.members.joined(separator: ","))}" }
-
-    mutating func add(_ name: StaticString, json: String) { self.members.append("\"\(name)\":\(json)") }
-    mutating func add(_ name: StaticString, _ number: some BinaryInteger) { self.add(name, json: "\(number)") }
-
-    mutating func add(_ name: StaticString, _ text: String) { self.add(name, json: Self.quoted(text)) }
-
-    mutating func add(_ name: StaticString, list: [String]) {
-        self.add(name, json: "[\(list.joined(separator: ","))]")
-    }
-
-    static func quoted(_ text: String) -> String {
-        let bytes = Array(text.utf8)
-        return unsafe bytes.withUnsafeBufferPointer { buffer in
-            guard let start = buffer.baseAddress, !bytes.isEmpty else { return "\"\"" }
-            var quoted = ByteBuffer(capacity: bytes.count + 2)
-            ValueJSON.appendString(unsafe Bytes(start: start, count: bytes.count), to: &quoted)
-            return quoted.bytes.string
-        }
     }
 }

@@ -1,5 +1,5 @@
-import CoreTypes
-import Telemetry
+package import CoreTypes
+package import Telemetry
 
 /// What a node answers of the trace of a job.
 package struct TraceDocument: Codable, Sendable {
@@ -44,13 +44,13 @@ package struct TraceDocument: Codable, Sendable {
     /// In the order of their beginnings.
     package let spans: [Span]
 
-    init(whole trace: TraceContext.TraceID, _ spans: [RecordedSpan]) {
+    package init(whole trace: TraceContext.TraceID, _ spans: [RecordedSpan]) {
         self.trace = trace.text
         self.spans = spans.map { Span($0) }
     }
 
     /// Of all that belongs to the trace, what is a part of `root`: a client may have had other things done in it.
-    init(_ root: TraceContext, _ spans: [RecordedSpan]) {
+    package init(_ root: TraceContext, _ spans: [RecordedSpan]) {
         self.trace = root.trace.text
         var parts: Set<UInt64> = [root.span]
         var count = 0

@@ -1,25 +1,17 @@
+import APIClient
 import ClusterService
 import CoreTypes
 import Environment
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
+import JobExecution
 import JobManagement
 import JobsCore
 import NIOPosix
-import ProgramService
+import ProgramRuntime
 
 extension JobRoutes {
-    private struct Lines: Encodable {
-        let lines: [String]
-
-        /// What `cursor` takes to go on.
-        let next: String
-
-        /// Whether more may come.
-        let isOpen: Bool
-    }
-
     func results(_ request: Request, _ context: ControlContext) async throws -> Response {
         let job = try await self.job(try Self.id(context))
         let cursor = request.uri.queryParameters.get("cursor")
@@ -50,7 +42,7 @@ extension JobRoutes {
         }
         do {
             let page = try await self.page(of: job, in: output, holding: last.outputBytes, from: place)
-            return try .json(Lines(lines: page.lines, next: page.next.text, isOpen: !page.lines.isEmpty))
+            return try .json(ResultPageDocument(lines: page.lines, next: page.next.text, isOpen: !page.lines.isEmpty))
         } catch let error as EnvironmentError {
             throw Problem(.notFound, "can't read results of \(JobName.text(of: job.id)) on this node: \(error)")
         }

@@ -1,4 +1,4 @@
-internal import JobManagement
+internal import APIClient
 import ClusterCore
 import ClusterService
 import CoreTypes
@@ -7,11 +7,12 @@ import Environment
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
+internal import JobManagement
 import JobsCore
 import NIOCore
 import NIOPosix
 import Platform
-import ProgramService
+import ProgramRuntime
 import Telemetry
 
 /// Jobs of the cluster.
@@ -37,20 +38,11 @@ struct JobRoutes {
     let reviews: ProgramReviews
     private let recorder: SpanRecorder
 
-    init(node: ClusterNode, runtime: ProgramRuntime, recorder: SpanRecorder) {
+    init(node: ClusterNode, runtime: RuntimeConfiguration, recorder: SpanRecorder) {
         self.node = node
         self.jobs = JobsClient(node)
         self.reviews = ProgramReviews(runtime)
         self.recorder = recorder
-    }
-
-    private struct Logs: Encodable {
-        struct Log: Encodable {
-            let node: UInt32
-            let text: String
-        }
-
-        let logs: [Log]
     }
 
     /// A program that may be taken, with what is known of it.
@@ -92,7 +84,9 @@ struct JobRoutes {
             let job = try await self.job(try Self.id(context), waiting: 0)
             let logs = await self.jobs.logs(of: job.id)
             return try Response.json(
-                Logs(logs: logs.map { .init(node: $0.node.node, text: String(decoding: $0.text, as: UTF8.self)) })
+                LogsDocument(
+                    logs: logs.map { .init(node: $0.node.node, text: String(decoding: $0.text, as: UTF8.self)) }
+                )
             )
         }
         router.get("/v1/jobs/:id/trace") { _, context in

@@ -1,3 +1,4 @@
+import APIClient
 import ClusterCore
 import ClusterService
 import FoundationEssentials
@@ -5,7 +6,7 @@ import HTTPTypes
 import Hummingbird
 import JobManagement
 import JobsCore
-import ProgramService
+import ProgramRuntime
 import Telemetry
 
 extension JobRoutes {
@@ -13,7 +14,6 @@ extension JobRoutes {
     private struct SavepointTarget: Decodable { let directory: String }
 
     /// Each is a directory `…/STREAM/checkpoint-N`.
-    private struct Savepoints: Encodable { let savepoints: [String] }
 
     private static let stopMilliseconds: Int64 = 60_000
 
@@ -77,7 +77,7 @@ extension JobRoutes {
         do {
             let directory = String(target.directory.reversed().drop { $0 == "/" }.reversed())
             let paths = try await self.jobs.save(job.id, to: directory)
-            return try .json(Savepoints(savepoints: paths))
+            return try .json(SavepointsDocument(savepoints: paths))
         } catch ClusterError.node(let reason) {
             throw Problem(.conflict, "can't make a savepoint of \(JobName.text(of: job.id)): \(reason)")
         }

@@ -1,11 +1,12 @@
+import APIClient
 import ClusterCore
 import ClusterService
 import Credentials
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
-import Maps
 import NIOCore
+import RaftKV
 
 /// Strongly consistent maps, one a Raft group: what was answered is on a majority of disks, and a read sees every write that was
 /// answered before it began.
@@ -28,31 +29,6 @@ struct KeyValueRoutes {
 
     /// What the paths of all their requests begin with.
     static let path = "/v1/raft/"
-
-    struct Times: Codable {
-        let electionTimeout: UInt32?
-        let heartbeatInterval: UInt32?
-
-        static let fields = ["electionTimeout", "heartbeatInterval"]
-    }
-
-    /// A part of a group's keys.
-    struct Page: Codable {
-        struct Item: Codable {
-            /// As in the path of a request.
-            let key: String
-
-            /// One of them: bytes that aren't UTF-8 come as base64.
-            let value: String?
-            let base64: String?
-            let version: UInt64
-        }
-
-        let items: [Item]
-
-        /// What `after` takes for the next part; missing in the last.
-        let next: String?
-    }
 
     private struct Exchange: Codable {
         let expected: String?
@@ -121,23 +97,23 @@ struct KeyValueRoutes {
         }
         let items = page.entries.map { entry in
             let text = String(validating: entry.item.value, as: UTF8.self)
-            return Page.Item(
+            return KeyPageDocument.Item(
                 key: PercentCoding.encode(entry.key),
                 value: text,
                 base64: text == nil ? Data(entry.item.value).base64EncodedString() : nil,
                 version: entry.item.version
             )
         }
-        return try .json(Page(items: items, next: page.isLast ? nil : items.last?.key))
+        return try .json(KeyPageDocument(items: items, next: page.isLast ? nil : items.last?.key))
     }
 
     private func make(_ request: Request, _ context: ControlContext) async throws -> Response {
         let group = try Self.group(context)
         let body = try await Self.body(of: request)
         let data = Data(body.isEmpty ? Array("{}".utf8) : body)
-        guard let times = try? JSONDecoder().decode(Times.self, from: data),
+        guard let times = try? JSONDecoder().decode(GroupTimesDocument.self, from: data),
             let fields = try? JSONDecoder().decode([String: UInt32].self, from: data),
-            fields.keys.allSatisfy({ Times.fields.contains($0) })
+            fields.keys.allSatisfy({ GroupTimesDocument.fields.contains($0) })
         else {
             throw Problem(
                 .badRequest,
@@ -158,7 +134,7 @@ struct KeyValueRoutes {
                 )
             }
         }
-        try await self.node.makeGroup(group, of: .maps, times: chosen)
+        try await self.node.makeGroup(group, of: .raftKV, times: chosen)
         if let chosen, let known = await self.node.directory.groups[group], known.times ?? .usual != chosen {
             throw Problem(.conflict, "can't change the times of '\(group)': a group keeps those that it was made with")
         }
@@ -223,7 +199,7 @@ struct KeyValueRoutes {
         body: [UInt8]
     ) async throws -> Response {
         if value != nil, condition == .none || condition == .isAbsent {
-            try await self.node.makeGroup(place.group, of: .maps)
+            try await self.node.makeGroup(place.group, of: .raftKV)
         } else if try await !self.node.hasGroup(place.group) {
             // What changes only what is there begins no group.
             throw ClusterError.noSuchGroup(place.group)

@@ -1,7 +1,9 @@
+import ActorService
 import ActorsCore
 import DataCore
 import Engine
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// How the actors of all programs, or of one, are doing.
 struct ActorSurvey: Sendable {
@@ -44,22 +46,16 @@ struct ActorSurvey: Sendable {
     }
 
     var json: String {
-        var document = JSONObjectText()
-        document.add(
-            "types",
-            list: self.counts.map { count in
-                var document = JSONObjectText()
-                document.add("program", count.program)
-                document.add("type", count.type)
-                document.add("actors", count.actorCount)
-                document.add("letters", count.letterCount)
-                document.add("deadLetters", count.deadLetterCount)
-                return document.text
-            }
-        )
-        if let longest { document.add("longest", json: longest.json) }
-        if let oldest { document.add("oldest", json: oldest.json) }
-        return document.text
+        let types = self.counts.map { count in
+            JSONValue([
+                "program": .string(count.program),
+                "type": .string(count.type),
+                "actors": .count(count.actorCount),
+                "letters": .count(count.letterCount),
+                "deadLetters": .count(count.deadLetterCount),
+            ])
+        }
+        return JSONValue(["types": .array(types), "longest": self.longest?.json, "oldest": self.oldest?.json]).text
     }
 
     /// The types that programs define, by program.
@@ -94,13 +90,13 @@ struct ActorSurvey: Sendable {
 }
 
 extension ActorSurvey.Mailbox {
-    fileprivate var json: String {
-        var document = JSONObjectText()
-        document.add("program", self.address.program)
-        document.add("type", self.address.type)
-        if let key = self.address.key { document.add("key", json: ValueDocument.json(of: key)) }
-        document.add("letters", self.letterCount)
-        if let first { document.add("oldest", json: LetterText.json(of: first.content)) }
-        return document.text
+    fileprivate var json: JSONValue {
+        JSONValue([
+            "program": .string(self.address.program),
+            "type": .string(self.address.type),
+            "key": self.address.key.map(ValueDocument.member),
+            "letters": .count(self.letterCount),
+            "oldest": self.first.map { .encoded(LetterText.json(of: $0.content)) },
+        ])
     }
 }

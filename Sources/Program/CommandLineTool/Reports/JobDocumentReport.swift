@@ -1,10 +1,12 @@
-import JobsCore
+import APIClient
 import CoreTypes
-import ProgramService
+import JobExecution
+import JobsCore
+import ProgramRuntime
 
 /// What a node says of a job, for people, at a moment in milliseconds since 1970.
-struct JobAnswerReport {
-    let job: JobAnswer
+struct JobDocumentReport {
+    let job: JobDocument
     let now: Int64
 
     /// Everything about the job.
@@ -59,7 +61,7 @@ struct JobAnswerReport {
     /// Longer reasons are cut in lists.
     private static let lineLimit = 500
 
-    private func text(of reason: JobAnswer.Restarts.Reason) -> String {
+    private func text(of reason: JobDocument.Restarts.Reason) -> String {
         let age = Quantity.estimate(.milliseconds(max(0, self.now - reason.lastAt)))
         guard reason.count > 1 else { return "begun again once, \(age) ago on node \(reason.node): \(reason.reason)" }
         let start = Timestamp.text(reason.firstAt / 1_000 * 1_000)
@@ -91,4 +93,12 @@ extension String {
     fileprivate func replacingLineEnds(by separator: String) -> String {
         self.split(separator: "\n").joined(separator: separator)
     }
+}
+
+extension JobDocument {
+    /// The human-readable report.
+    var text: String { self.report.text.text() }
+
+    /// The exit status of a command that waited for the job.
+    var status: CommandStatus { self.hasEnded && self.state != .finished ? .failed : .done }
 }

@@ -1,7 +1,7 @@
 /// Bytes in the path of a URL: RFC 3986 §2.1.
-enum PercentCoding {
+package enum PercentCoding {
     /// Nil where a `%` isn't followed by two hexadecimal digits.
-    static func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
+    package static func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
         var bytes: [UInt8] = []
         var iterator = text.makeIterator()
         while let byte = iterator.next() {
@@ -18,7 +18,7 @@ enum PercentCoding {
     }
 
     /// Letters, digits and what may stand in a path stay as they are.
-    static func encode(_ bytes: [UInt8]) -> String {
+    package static func encode(_ bytes: [UInt8]) -> String {
         var text = ""
         for byte in bytes {
             let isPlain =

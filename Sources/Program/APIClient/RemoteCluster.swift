@@ -3,8 +3,8 @@ package import ClusterService
 import CoreTypes
 import FoundationEssentials
 package import JobsCore
-package import Maps
-package import ProgramService
+package import RaftKV
+package import ProgramRuntime
 
 /// A cluster that is asked over HTTP, for programs of `weir eval`.
 package struct RemoteCluster: ClusterAccess {
@@ -18,8 +18,6 @@ package struct RemoteCluster: ClusterAccess {
         cluster.client.isImpatient = true
         return cluster
     }
-
-    private struct ProblemDocument: Decodable { let detail: String }
 
     // MARK: Requests
 
@@ -82,7 +80,7 @@ package struct RemoteCluster: ClusterAccess {
     }
 
     package func makeGroup(_ name: String, times: GroupTimes?) throws(ClusterError) {
-        let body = KeyValueRoutes.Times(
+        let body = GroupTimesDocument(
             electionTimeout: times?.electionTimeout,
             heartbeatInterval: times?.heartbeatInterval
         )
@@ -131,7 +129,7 @@ package struct RemoteCluster: ClusterAccess {
 
     package func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
         let query = key.map { "?after=\(PercentCoding.encode(PercentCoding.encode($0).utf8.map { $0 }))" } ?? ""
-        let page = try self.ask(.get, "/v1/raft/\(group)\(query)", body: Nothing(), as: KeyValueRoutes.Page.self)
+        let page = try self.ask(.get, "/v1/raft/\(group)\(query)", body: Nothing(), as: KeyPageDocument.self)
         let entries = page.items.compactMap { item -> KeyValuePage.Entry? in
             let value =
                 item.value.map { Array($0.utf8) } ?? item.base64.flatMap { Data(base64Encoded: $0) }.map { Array($0) }
@@ -142,12 +140,6 @@ package struct RemoteCluster: ClusterAccess {
     }
 
     // MARK: Jobs
-
-    private struct JobDocument: Decodable {
-        let id: String
-        let state: String
-        let result: ProgramResult?
-    }
 
     /// The node that is asked looks by itself whether the job is a stream.
     package func submit(_ program: JobSubmission, isStream: Bool) throws(ClusterError) -> String {
@@ -175,8 +167,7 @@ package struct RemoteCluster: ClusterAccess {
 
     package func job(_ id: String, waits: Bool) throws(ClusterError) -> SubmittedJobStatus {
         let job = try Self.document(try self.ask(.get, "/v1/jobs/\(id)\(waits ? "?wait=5s" : "")"))
-        let hasEnded = !["submitted", "running"].contains(job.state)
-        return SubmittedJobStatus(hasEnded: hasEnded, state: job.state, result: job.result)
+        return SubmittedJobStatus(hasEnded: job.hasEnded, state: job.state.rawValue, result: job.result)
     }
 
     package func cancel(_ id: String) throws(ClusterError) { _ = try self.ask(.delete, "/v1/jobs/\(id)") }

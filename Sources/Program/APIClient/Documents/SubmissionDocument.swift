@@ -45,7 +45,7 @@ package struct SubmissionDocument: Codable, Sendable {
     }
 
     /// How it is to be run; 0 means what a missing member does.
-    var settings: RunSettings {
+    package var settings: RunSettings {
         let given = { (number: UInt32?) in number == 0 ? nil : number }
         var settings = RunSettings()
         settings.workerCount = given(self.workers).map { Int($0) }

@@ -1,9 +1,12 @@
+import APIClient
+import ActorService
 import ActorsCore
 import DataCore
 import Engine
 import HTTPTypes
 import Hummingbird
-import ProgramService
+import ProgramRuntime
+import WireFormat
 
 /// The letters that actors didn't take, of one `type` and `key` or all.
 ///
@@ -27,19 +30,15 @@ struct DeadLetterRoutes {
 
     private func list(_ request: Request) async throws -> Response {
         let letters = try await self.letters(of: request)
-        var document = JSONObjectText()
-        document.add("count", letters.count)
-        document.add(
-            "deadLetters",
-            list: letters.prefix(Self.shownLetters).map { _, letter in
-                var document = JSONObjectText()
-                document.add("type", letter.actor.type)
-                if let key = letter.actor.key { document.add("key", json: ValueDocument.json(of: key)) }
-                document.add("message", json: LetterText.json(of: letter.letter))
-                document.add("reason", letter.reason)
-                return document.text
-            }
-        )
+        let shown = letters.prefix(Self.shownLetters).map { _, letter in
+            JSONValue([
+                "type": .string(letter.actor.type),
+                "key": letter.actor.key.map(ValueDocument.member),
+                "message": .encoded(LetterText.json(of: letter.letter)),
+                "reason": .string(letter.reason),
+            ])
+        }
+        let document = JSONValue(["count": .count(letters.count), "deadLetters": .array(shown)])
         return MapRoutes.response(document.text)
     }
 
@@ -61,7 +60,7 @@ struct DeadLetterRoutes {
             guard case .done = try await self.data.commit(transaction, for: nil) else { break }
             sentCount += transaction.reads.count
         }
-        return MapRoutes.response("{\"sent\":\(sentCount)}")
+        return try .json(RedeliveryDocument(sent: sentCount))
     }
 
     private func letters(of request: Request) async throws -> [(DataTransaction.Read, DeadLetter)] {

@@ -7,6 +7,7 @@ import HTTPTypes
 import Hummingbird
 import NIOPosix
 import Telemetry
+import WireFormat
 
 /// The actors of programs: what they have, and messages for them.
 ///
@@ -66,56 +67,45 @@ struct ActorRoutes {
         _ program: String,
         prefix: [UInt8],
         after: DataKey?
-    ) throws -> JSONObjectText {
+    ) throws -> JSONValue {
         let space = ActorAddress.space(of: program)
         let query = DataQuery.rows(space: space, prefix: prefix, after: after)
         let page = try DataStore.rows(from: store.answer(query.encoded))
-        var document = JSONObjectText()
-        document.add("program", program)
-        document.add(
-            "actors",
-            list: page.elements.map { key, row in
-                var actor = JSONObjectText()
-                if let key = ActorAddress(key)?.key { actor.add("key", json: ValueDocument.json(of: key)) }
-                let record = try? ActorRecord(row.value)
-                actor.add("state", json: record.map { ValueDocument.json(of: $0.state) } ?? "null")
-                actor.add("letters", store.extent(of: key).count)
-                return actor.text
-            }
-        )
+        let actors = page.elements.map { key, row in
+            JSONValue([
+                "key": ActorAddress(key)?.key.map(ValueDocument.member),
+                "state": (try? ActorRecord(row.value)).map { ValueDocument.member($0.state) } ?? .null,
+                "letters": .count(store.extent(of: key).count),
+            ])
+        }
+        var mailboxSizes: [JSONValue]?
         if after == nil {
             let mailboxes = store.queueSizes(in: space).filter { $0.count > 0 && $0.queue.key.starts(with: prefix) }
             let longest = mailboxes.sorted { ($1.count, $0.queue) < ($0.count, $1.queue) }.prefix(self.shownMailboxes)
-            document.add(
-                "longest",
-                list: longest.map { mailbox, count in
-                    var actor = JSONObjectText()
-                    if let key = ActorAddress(mailbox)?.key { actor.add("key", json: ValueDocument.json(of: key)) }
-                    actor.add("letters", count)
-                    return actor.text
-                }
-            )
+            mailboxSizes = longest.map { mailbox, count in
+                JSONValue(["key": ActorAddress(mailbox)?.key.map(ValueDocument.member), "letters": .count(count)])
+            }
         }
-        if !page.isLast, let last = page.elements.last { document.add("next", RequestPath.cursor(of: last.key)) }
-        return document
+        return JSONValue([
+            "program": .string(program),
+            "actors": .array(actors),
+            "longest": mailboxSizes.map { .array($0) },
+            "next": page.isLast ? nil : page.elements.last.map { .string(RequestPath.cursor(of: $0.key)) },
+        ])
     }
 
     /// Some of the actors that nodes have in memory.
-    private static func list(_ survey: TransientSurvey, _ program: String) -> JSONObjectText {
-        var document = JSONObjectText()
-        document.add("program", program)
-        document.add(
-            "actors",
-            list: survey.members.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { member in
-                var actor = JSONObjectText()
-                if !member.key.isEmpty { actor.add("key", json: ValueDocument.json(of: member.key)) }
-                actor.add("state", json: member.state.isEmpty ? "null" : ValueDocument.json(of: member.state))
-                actor.add("letters", member.letterCount)
-                return actor.text
-            }
-        )
-        if !survey.isComplete { document.add("hasMore", json: "true") }
-        return document
+    private static func list(_ survey: TransientSurvey, _ program: String) -> JSONValue {
+        let actors = survey.members.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { member in
+            JSONValue([
+                "key": member.key.isEmpty ? nil : ValueDocument.member(member.key),
+                "state": member.state.isEmpty ? .null : ValueDocument.member(member.state),
+                "letters": .count(member.letterCount),
+            ])
+        }
+        return JSONValue([
+            "program": .string(program), "actors": .array(actors), "hasMore": survey.isComplete ? nil : .boolean(true),
+        ])
     }
 
     private func get(_ request: Request) async throws -> Response {
@@ -138,37 +128,31 @@ struct ActorRoutes {
             )
         }
         let record = row.flatMap { try? ActorRecord($0.value) }
-        var document = JSONObjectText()
-        document.add("program", address.program)
-        document.add("type", address.type)
-        if let key = address.key { document.add("key", json: ValueDocument.json(of: key)) }
         let state = record?.state ?? member?.state ?? []
-        document.add("state", json: state.isEmpty ? "null" : ValueDocument.json(of: state))
-        document.add("version", record?.version ?? 0)
-        if let member {
-            document.add("node", Int(member.node))
-            document.add("durable", json: "false")
-        } else if let places = self.data.watch.places {
+        var node = member.map { JSONValue.count($0.node) }
+        if member == nil, let places = self.data.watch.places {
             let chosen = try await self.row(beside: key, in: ActorAddress.placeSpace(of: address.program))
-            if let node = chosen.flatMap({ places.named(in: $0) }) ?? places.owner(of: key.bucket) {
-                document.add("node", Int(node.node))
-            }
+            node = (chosen.flatMap { places.named(in: $0) } ?? places.owner(of: key.bucket)).map { .count($0.node) }
         }
-        if let copy = try await self.row(beside: key, in: ActorAddress.copySpace(of: address.program)) {
-            document.add("copy", json: ValueDocument.json(of: copy.value))
+        let copy = try await self.row(beside: key, in: ActorAddress.copySpace(of: address.program))
+        let failures = deadLetters.prefix(Self.shownLetters).map { _, letter in
+            JSONValue(["message": .encoded(LetterText.json(of: letter.letter)), "reason": .string(letter.reason)])
         }
-        document.add("letters", mailbox.freeCount + mailbox.heldCount + (member?.letterCount ?? 0))
-        document.add("delayedLetters", mailbox.delayedCount)
-        if let first = mailbox.first { document.add("oldest", json: LetterText.json(of: first.content)) }
-        document.add(
-            "deadLetters",
-            list: deadLetters.prefix(Self.shownLetters).map { _, letter in
-                var document = JSONObjectText()
-                document.add("message", json: LetterText.json(of: letter.letter))
-                document.add("reason", letter.reason)
-                return document.text
-            }
-        )
+        let waitingCount: Int = mailbox.freeCount + mailbox.heldCount + (member?.letterCount ?? 0)
+        let document = JSONValue([
+            "program": .string(address.program),
+            "type": .string(address.type),
+            "key": address.key.map(ValueDocument.member),
+            "state": state.isEmpty ? .null : ValueDocument.member(state),
+            "version": .count(record?.version ?? 0),
+            "node": node,
+            "durable": member == nil ? nil : .boolean(false),
+            "copy": copy.map { ValueDocument.member($0.value) },
+            "letters": .count(waitingCount),
+            "delayedLetters": .count(mailbox.delayedCount),
+            "oldest": mailbox.first.map { .encoded(LetterText.json(of: $0.content)) },
+            "deadLetters": .array(failures),
+        ])
         return MapRoutes.response(document.text)
     }
 

@@ -2,8 +2,8 @@ package import ClusterService
 import NIOCore
 import NIOHTTP1
 import NIOPosix
-import NIOSSL
 import Platform
+import SecureChannels
 import Synchronization
 
 /// Asks a node over HTTP, for callers that may wait: not from an event loop or a task.
@@ -45,7 +45,7 @@ package struct ControlClient: Sendable {
     package let server: NodeAddress
 
     /// How the connection is secured; nil: not at all.
-    private let security: NIOSSLContext?
+    private let security: TLSContext?
 
     /// Goes along as `Authorization: Bearer …`.
     private let token: String?
@@ -89,11 +89,8 @@ package struct ControlClient: Sendable {
     package init(server: NodeAddress, token: String?, trusting authority: String?) throws(ControlAccessError) {
         self.server = server
         self.token = token
-        var configuration = TLSConfiguration.makeClientConfiguration()
-        configuration.minimumTLSVersion = .tlsv12
-        if let authority { configuration.trustRoots = .file(authority) }
         do {
-            self.security = try NIOSSLContext(configuration: configuration)
+            self.security = try TLSContext.client(trusting: authority)
         } catch {
             throw ControlAccessError(
                 reason: "can't use the certificates in '\(authority ?? "the system's store")': \(error)"
@@ -212,12 +209,7 @@ package struct ControlClient: Sendable {
                 .connectTimeout(.seconds(connectSeconds))
                 .channelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
-                        if let security {
-                            // An address has no name to be told apart by.
-                            let name = Self.isIPAddress(server.host) ? nil : server.host
-                            let handler = try NIOSSLClientHandler(context: security, serverHostname: name)
-                            try channel.pipeline.syncOperations.addHandler(handler)
-                        }
+                        try security?.secureClient(channel, host: server.host)
                         try channel.pipeline.syncOperations.addHTTPClientHandlers()
                         try channel.pipeline.syncOperations.addHandler(
                             AnswerCollector(promise, Self.bodyBytesLimit, receiver)
@@ -269,12 +261,11 @@ extension ControlClient {
     }
 
     private static func reason(_ error: any Error) -> String {
-        guard "\(error)".contains("CERTIFICATE_VERIFY_FAILED") else { return ConnectionFailure.reason(error) }
+        guard (error as? TLSError)?.kind == .untrustedCertificate else { return ConnectionFailure.reason(error) }
         return
             "its certificate isn't of an authority that this machine trusts: name a PEM file with that in WEIR_AUTHORITY"
     }
 
-    private static func isIPAddress(_ host: String) -> Bool { (try? SocketAddress(ipAddress: host, port: 0)) != nil }
 }
 
 /// Puts an answer together from its parts.

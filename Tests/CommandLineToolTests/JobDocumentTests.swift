@@ -1,18 +1,19 @@
+import APIClient
 import Foundation
 import Testing
 
 @testable import CommandLineTool
 
 /// What people see of the jobs of a cluster.
-@Suite struct JobAnswerTests {
+@Suite struct JobDocumentTests {
     private static let now: Int64 = 1_700_000_100_000
 
-    private static func job(_ id: Int, _ state: String, _ more: String = "") throws -> JobAnswer {
+    private static func job(_ id: Int, _ state: String, _ more: String = "") throws -> JobDocument {
         let text = """
             {"id": "job-\(id)", "program": "clicks.fl", "state": "\(state)", "runs": 1,
              "submittedAt": \(Self.now - 90_000)\(more)}
             """
-        return try JSONDecoder().decode(JobAnswer.self, from: Data(text.utf8))
+        return try JSONDecoder().decode(JobDocument.self, from: Data(text.utf8))
     }
 
     private static let restarts = """
@@ -23,7 +24,7 @@ import Testing
         """
 
     @Test func `a job that begins again and again says why, how often and since when`() throws {
-        let text = JobAnswerReport(job: try Self.job(7, "running", Self.restarts), now: Self.now).text
+        let text = JobDocumentReport(job: try Self.job(7, "running", Self.restarts), now: Self.now).text
 
         #expect(
             text.lines == [
@@ -64,10 +65,12 @@ import Testing
 
     @Test func `a name with an escape sequence and a line of its own is one line of text`() throws {
         let text = #"{"id": "job-1", "program": "x\u001b[2J\njob-99", "state": "running", "runs": 1}"#
-        let job = try JSONDecoder().decode(JobAnswer.self, from: Data(text.utf8))
+        let job = try JSONDecoder().decode(JobDocument.self, from: Data(text.utf8))
 
         #expect(JobSelection().table(of: [job], now: 0).lines.count == 2)
-        #expect(JobAnswerReport(job: job, now: 0).text.lines.map(\.text) == [#"job-1  x\u{1b}[2J\u{a}job-99  running"#])
+        #expect(
+            JobDocumentReport(job: job, now: 0).text.lines.map(\.text) == [#"job-1  x\u{1b}[2J\u{a}job-99  running"#]
+        )
     }
 }
 

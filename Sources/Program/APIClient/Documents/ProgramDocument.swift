@@ -1,11 +1,10 @@
 import ClusterCore
 import CoreTypes
 import JobManagement
-import JobsCore
-import ProgramService
+package import JobsCore
 
 /// A job's program as JSON: the members that submit it again, but for its secrets.
-struct ProgramDocument: Encodable {
+package struct ProgramDocument: Encodable {
     private enum CodingKeys: CodingKey { case secrets }
 
     private var submission: SubmissionDocument
@@ -14,7 +13,7 @@ struct ProgramDocument: Encodable {
     private let secrets: [String]
 
     /// `hasStream`: Otherwise its threads may be those that a node chose.
-    init(_ program: JobSubmission, hasStream: Bool) {
+    package init(_ program: JobSubmission, hasStream: Bool) {
         let parameters = program.visibleParameters
         self.secrets = parameters.secrets
         self.submission = SubmissionDocument(
@@ -28,7 +27,7 @@ struct ProgramDocument: Encodable {
         self.submission.job = program.job.isEmpty ? nil : program.job
     }
 
-    func encode(to encoder: any Encoder) throws {
+    package func encode(to encoder: any Encoder) throws {
         try self.submission.encode(to: encoder)
         var container = encoder.container(keyedBy: CodingKeys.self)
         try container.encode(self.secrets, forKey: .secrets)

@@ -1,8 +1,10 @@
-internal import JobManagement
+internal import APIClient
 import ClusterService
 import Hummingbird
+internal import JobManagement
 import JobsCore
-import ProgramService
+internal import NodeRuntime
+import ProgramRuntime
 
 /// What the dashboard shows beside jobs and nodes.
 ///
@@ -13,7 +15,7 @@ import ProgramService
 /// | `GET /v1/load` | what each node has to do, and has room for |
 struct FigureRoutes {
     let node: ClusterNode
-    let runtime: ProgramRuntime
+    let runtime: RuntimeConfiguration
 
     private struct History: Encodable { let series: [FigureSeries] }
 

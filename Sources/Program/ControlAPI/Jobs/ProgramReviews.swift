@@ -1,16 +1,17 @@
-internal import JobManagement
 import HTTPTypes
+internal import JobManagement
 import JobsCore
 import NIOPosix
+internal import NodeRuntime
 import Platform
-import ProgramService
+import ProgramRuntime
 import Synchronization
 
 /// Looks at programs before they are taken, on a few threads of its own.
 ///
 /// What somebody's program makes a node compute holds up nobody else's request.
 final class ProgramReviews: Sendable {
-    private let runtime: ProgramRuntime
+    private let runtime: RuntimeConfiguration
     private let openCount = Mutex(0)
 
     /// Those of all nodes of this process; they live as long as it does.
@@ -26,7 +27,7 @@ final class ProgramReviews: Sendable {
     /// For all top-level forms of a program together: what they haven't defined by then is found out when it runs.
     private static let evaluationLimit = Duration.seconds(5)
 
-    init(_ runtime: ProgramRuntime) { self.runtime = runtime }
+    init(_ runtime: RuntimeConfiguration) { self.runtime = runtime }
 
     /// Checks a program.
     func check(_ program: JobSubmission) async throws -> ProgramReview {

@@ -1,9 +1,10 @@
+import ActorService
 import ActorsCore
 import DataCore
 import Engine
 import FluentSyntax
 import HTTPTypes
-import ProgramService
+import ProgramRuntime
 import Synchronization
 
 /// Holds the actors that requests name against the programs of the cluster.

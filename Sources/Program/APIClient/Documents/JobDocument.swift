@@ -1,49 +1,78 @@
-internal import JobManagement
 import CoreTypes
-import JobsCore
+package import JobExecution
+package import JobManagement
+package import JobsCore
 import Platform
-import ProgramService
 
-/// A job as JSON, but for what it left when it had ended: that is JSON already.
-struct JobDocument: Encodable {
-    let id: String
-    let program: String
-    let state: String
-    let runs: UInt32
+/// A job as `/v1/jobs` returns it.
+///
+/// A field that an older node does not send is optional.
+package struct JobDocument: Codable, Sendable {
+    package enum State: String, Codable, CaseIterable, Sendable, CustomStringConvertible {
+        case submitted, running, finished, failed, cancelled
+
+        init(_ state: JobCatalog.Job.State) {
+            self =
+                switch state {
+                case .submitted: .submitted
+                case .running: .running
+                case .finished: .finished
+                case .failed: .failed
+                case .cancelled: .cancelled
+                }
+        }
+
+        package var description: String { self.rawValue }
+    }
+
+    package let id: String
+    package let program: String
+    package let state: State
+    package let runs: UInt32
 
     /// The node that drives the newest run; nil where nobody does.
-    let manager: UInt32?
+    package let manager: UInt32?
 
     /// The nodes of its worker processes, by their places; nil before it has any, and when it has ended.
-    let workers: [UInt32]?
-    let checkpoints: [Checkpoint]?
-    let progress: Progress?
+    package let workers: [UInt32]?
+    package let checkpoints: [Checkpoint]?
+    package let progress: Progress?
 
     /// Nil where it was never begun again.
-    let restarts: Restarts?
+    package let restarts: Restarts?
 
     /// Nil where an older version took the job.
-    let trace: String?
+    package let trace: String?
 
     /// Milliseconds since 1970.
-    let submittedAt: Int64?
+    package let submittedAt: Int64?
 
     /// Whether somebody has cancelled it, and it hasn't ended yet.
-    let isStopping: Bool
+    package let isStopping: Bool?
 
     /// Of a program that was just submitted: what nodes don't see of its input, a sentence each; nil where they see everything.
-    var remarks: [String]?
+    package var remarks: [String]?
 
-    struct Checkpoint: Encodable {
-        let stream: String
-        let number: Int64
-        let nodes: [UInt32]
+    /// Nil until the job has ended.
+    ///
+    /// The server leaves it nil and appends the JSON that the catalog stores.
+    package private(set) var result: ProgramResult?
+
+    package var hasEnded: Bool { self.state != .submitted && self.state != .running }
+
+    /// Whether the job is restarting repeatedly.
+    package var isFailing: Bool { self.restarts?.isFailing ?? false }
+
+    package struct Checkpoint: Codable, Sendable {
+        package let stream: String
+        package let number: Int64
+        package let nodes: [UInt32]
     }
 
     /// Why a stream is slow, late or stuck.
-    struct Diagnosis: Encodable {
-        let weight: String
-        let text: String
+    package struct Diagnosis: Codable, Sendable {
+        package let weight: String
+        package let text: String
 
         init(_ verdict: StreamDiagnosis.Verdict) {
             self.weight = verdict.weight.rawValue
@@ -57,12 +86,16 @@ struct JobDocument: Encodable {
     }
 
     /// The figures of a batch job, and beside them what holds it up.
-    struct Batch: Encodable {
-        let status: BatchStatus
+    package struct Batch: Codable, Sendable {
+        package let status: BatchStatus
 
         private enum CodingKeys: String, CodingKey { case diagnosis }
 
-        func encode(to encoder: any Encoder) throws {
+        init(status: BatchStatus) { self.status = status }
+
+        package init(from decoder: any Decoder) throws { self.status = try BatchStatus(from: decoder) }
+
+        package func encode(to encoder: any Encoder) throws {
             try self.status.encode(to: encoder)
             var container = encoder.container(keyedBy: CodingKeys.self)
             let verdicts = BatchDiagnosis(self.status).verdicts
@@ -70,40 +103,49 @@ struct JobDocument: Encodable {
         }
     }
 
-    struct Progress: Encodable {
-        let situation: String
-        let streams: [StreamStatusDocument]
+    package struct Progress: Codable, Sendable {
+        package let situation: String
+        package let streams: [StreamStatusDocument]
 
         /// Of each stream: beside them, as the commands of older versions take nothing but texts and numbers there.
-        let operators: [[OperatorStatus]]
-        let diagnoses: [[Diagnosis]]
+        package let operators: [[OperatorStatus]]?
+        package let diagnoses: [[Diagnosis]]?
 
         /// The batch jobs that run.
-        let batches: [Batch]
+        package let batches: [Batch]?
+
+        /// The status of each stream, including its operators.
+        package var statuses: [StreamStatus] {
+            self.streams.enumerated().map { index, stream in
+                var status = stream.status
+                if let operators, operators.indices.contains(index) { status.operators = operators[index] }
+                return status
+            }
+        }
     }
 
     /// How often it was begun again, and why the last times.
-    struct Restarts: Encodable {
-        struct Reason: Encodable {
-            let reason: String
-            let node: UInt32
-            let count: UInt32
+    package struct Restarts: Codable, Sendable {
+        package struct Reason: Codable, Sendable {
+            package let reason: String
+            package let node: UInt32
+            package let count: UInt32
 
             /// Milliseconds since 1970.
-            let firstAt: Int64
-            let lastAt: Int64
+            package let firstAt: Int64
+            package let lastAt: Int64
 
             /// Whether it failed, and wasn't only moved from a node that was lost or stopped.
-            let isFailure: Bool
+            package let isFailure: Bool
         }
 
-        let count: UInt32
+        package let count: UInt32
 
         /// Whether it runs and has failed within the last ten minutes.
-        let isFailing: Bool
+        package let isFailing: Bool
 
         /// The newest first.
-        let reasons: [Reason]
+        package let reasons: [Reason]
 
         init(_ job: JobCatalog.Job, now: Int64) {
             let restarts = job.restarts
@@ -123,11 +165,11 @@ struct JobDocument: Encodable {
     }
 
     /// `progress`: Of one that runs, from the node that manages it.
-    init(_ job: JobCatalog.Job, _ progress: JobProgressReport?) {
+    package init(_ job: JobCatalog.Job, _ progress: JobProgressReport?) {
         let now = SystemWallClock().millisecondsSince1970
         self.id = JobName.text(of: job.id)
         self.program = job.program.name
-        self.state = "\(job.state)"
+        self.state = State(job.state)
         self.runs = job.runCount
         self.manager = job.state.isTerminal ? nil : job.manager?.node
         self.workers = job.state.isTerminal || job.workers.isEmpty ? nil : job.workers.map(\.node)

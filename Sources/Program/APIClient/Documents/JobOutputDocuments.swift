@@ -1,0 +1,44 @@
+/// A page of the output of a job: `GET /v1/jobs/ID/results`.
+package struct ResultPageDocument: Codable, Sendable {
+    package let lines: [String]
+
+    /// The `cursor` of the next page.
+    package let next: String
+
+    /// Whether more lines may follow.
+    package let isOpen: Bool
+
+    package init(lines: [String], next: String, isOpen: Bool) {
+        self.lines = lines
+        self.next = next
+        self.isOpen = isOpen
+    }
+}
+
+/// The output of the worker processes of a job: `GET /v1/jobs/ID/logs`.
+package struct LogsDocument: Codable, Sendable {
+    package struct Log: Codable, Sendable {
+        package let node: UInt32
+        package let text: String
+
+        package init(node: UInt32, text: String) {
+            self.node = node
+            self.text = text
+        }
+    }
+
+    package let logs: [Log]
+
+    package init(logs: [Log]) {
+        self.logs = logs
+    }
+}
+
+/// The savepoints that a request has written.
+package struct SavepointsDocument: Codable, Sendable {
+    package let savepoints: [String]
+
+    package init(savepoints: [String]) {
+        self.savepoints = savepoints
+    }
+}

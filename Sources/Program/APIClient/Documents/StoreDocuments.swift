@@ -1,0 +1,51 @@
+/// The size of each space of the transactional store: `GET /v1/data`.
+package struct DataSizesDocument: Codable, Sendable {
+    package struct Space: Codable, Sendable {
+        package let name: String
+        package let rows: Int
+        package let items: Int
+        package let bytes: Int
+
+        package init(name: String, rows: Int, items: Int, bytes: Int) {
+            self.name = name
+            self.rows = rows
+            self.items = items
+            self.bytes = bytes
+        }
+    }
+
+    package let spaces: [Space]
+    package let bytes: Int
+
+    package init(spaces: [Space], bytes: Int) {
+        self.spaces = spaces
+        self.bytes = bytes
+    }
+}
+
+/// The size of a space that was removed.
+package struct RemovalDocument: Codable, Sendable {
+    package let bytes: Int64
+
+    package init(bytes: Int64) {
+        self.bytes = bytes
+    }
+}
+
+/// The version at which a write was committed.
+package struct VersionDocument: Codable, Sendable {
+    package let version: UInt64
+
+    package init(version: UInt64) {
+        self.version = version
+    }
+}
+
+/// The number of dead letters that were sent again.
+package struct RedeliveryDocument: Codable, Sendable {
+    package let sent: Int
+
+    package init(sent: Int) {
+        self.sent = sent
+    }
+}

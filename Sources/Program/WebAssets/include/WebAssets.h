@@ -1,0 +1,7 @@
+// The files of the dashboard and the OpenAPI description, compiled into the binary.
+#pragma once
+
+#include <stddef.h>
+
+/// Returns the contents of the file with this name and stores its size in `count`; null if there is no such file.
+const unsigned char *_Nullable weir_web_asset(const char *_Nonnull name, size_t *_Nonnull count);
