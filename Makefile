@@ -26,9 +26,7 @@ SWIFT_FILES := Sources Tests connectors examples Fuzz Package.swift
 export WEIR_COMMIT := $(shell [[ ! -e .git ]] || git describe --always --dirty --exclude='*')
 
 RELEASE := .build-release
-# The files of the TLS library, which are C++, all read the same headers: as modules, those are parsed once.
-MODULES := -Xcxx -fmodules -Xcxx -fcxx-modules
-BUILD := swift build -c release $(MODULES) --explicit-target-dependency-import-check error --scratch-path $(RELEASE)
+BUILD := scripts/swift-build -c release --scratch-path $(RELEASE)
 WEIR := $(RELEASE)/release/weir
 SIMULATE := $(RELEASE)/release/simulate
 
@@ -65,14 +63,14 @@ package: build   ## A Debian package and an archive for other systems, .build-re
 .PHONY: example
 example: setup   ## Build the package of examples/connector, which takes as long as Weir, and run its job
 	scripts/check-example
-	swift build -c release $(MODULES) --package-path $(CURDIR)/examples/connector --scratch-path $(CURDIR)/.build-example
+	scripts/swift-build -c release --package-path $(CURDIR)/examples/connector --scratch-path $(CURDIR)/.build-example
 	.build-example/release/weir-with-directories run examples/connector/job.fl
 
 # A few small files need no optimisation. A release build has whole modules, which take less time than file by file.
-HASTILY := -Xswiftc -Onone -Xcc -O0 -debug-info-format none
+HASTILY := -Xswiftc -Onone -Xswiftc -gnone -Xcc -O0
 ifeq ($(wildcard $(WEIR))$(origin INPUT),file)
 demo: setup
-	@swift build -c release $(MODULES) $(HASTILY) --scratch-path .build-demo --product weir
+	@scripts/swift-build -c release $(HASTILY) --scratch-path .build-demo --product weir
 	@scripts/demo .build-demo/release/weir '$(INPUT)'
 	@echo "This Weir was built in a hurry, and is slow. 'make build' builds the real one: $(WEIR)"
 else
@@ -80,12 +78,13 @@ demo: build      ## Count the words of real files (INPUT='/usr/share/common-lice
 	@scripts/demo $(WEIR) '$(INPUT)'
 endif
 
-TEST := scripts/run-tests swift test --skip-build -c release --scratch-path $(RELEASE)
+# `swift test` would evaluate the manifests of all packages again before it started this program.
+TEST_PROGRAM := weirPackageTests.xctest --testing-library swift-testing
+TEST := WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests $(RELEASE)/release/$(TEST_PROGRAM)
 
 # Their nodes go by real clocks: they don't run beside tests that take all processors, nor all at once.
 TIMED := ^(ClusterServiceTests|ControlAPITests)\.
 
-test: export WEIR_TEST_DEPTH = $(DEPTH)
 test: test-broker  ## The tests (FILTER='part of a sentence', DEPTH=10: ten times as many random ones)
 	$(BUILD) --build-tests
 ifdef FILTER
@@ -95,40 +94,72 @@ else
 	$(TEST) --skip '$(TIMED)'
 endif
 
+.PHONY: test-target
+test-target: setup ## The tests of one target, built incrementally and unoptimised (NAME=RaftCore FILTER='part of a sentence')
+	@test -n '$(NAME)' || { echo 'test-target: name a target, as in: make test-target NAME=RaftCore' >&2; exit 2; }
+	WEIR_COMMIT= WEIR_TEST_TARGET=$(NAME)Tests scripts/swift-build --build-tests --scratch-path .build-target \
+		--disable-build-manifest-caching
+	WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests .build-target/debug/$(TEST_PROGRAM) $(if $(FILTER),--filter '$(FILTER)')
+
 demo-stream: build test-broker ## Clickstream between two topics of a broker: events made, windows written, time behind
 	scripts/demo-stream $(WEIR)
 
-lint:            ## Layout and style of the Swift files
+lint:            ## Layout and style of the Swift files; ruff, mypy and shellcheck on scripts
+	@scripts/setup --lint
+	scripts/lint-scripts
+	scripts/generate-message-codecs --check
 	swift format lint --strict --recursive --parallel $(SWIFT_FILES)
 
 layers:          ## Who may import whom
 	scripts/check-layers
 
-# They need all of Weir, or TLS, built once more: `make fuzz` runs them.
+# These fuzz targets need most of Weir built once more, so only `make fuzz` runs them.
 NIGHT_FUZZ := History Messages
 
-verify: lint layers test ## Everything CI checks; never changes a file
+# The commit selects the part that `make verify` runs, so successive commits cover all parts and a rerun repeats one.
+PARTS := 1 2 3 4 5
+PART ?= $(shell echo $$((0x$$(git rev-parse --short=7 HEAD 2>/dev/null || echo 0) % $(words $(PARTS)) + 1)))
+
+.PHONY: verify-full verify-common $(PARTS:%=verify-part-%)
+.NOTPARALLEL:
+verify: verify-common verify-part-$(PART) ## What CI checks: all tests, and one part of the long checks (PART=1 to 5)
+	@echo 'verify: passed, with part $(PART) of the long checks'
+
+verify-full: verify-common $(PARTS:%=verify-part-%) ## All tests and all long checks
+
+verify-common: lint layers test
 	scripts/test-jobs $(WEIR)
 	scripts/check-released $(WEIR)
-	scripts/check-example
+	scripts/check-offers $(WEIR)
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR))
+
+verify-part-1: build simulator
 	scripts/simulate $(SIMULATE) --first 0 --seconds $(SIMULATED_SECONDS) --seeds 1000000
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
-	scripts/chaos-stream $(WEIR) --kills 5 --events 10000 --seed 1
 	scripts/chaos-cluster $(WEIR) --nodes 5 --faults 10 --network auto
+	scripts/chaos-data $(WEIR) --faults 8
+
+verify-part-2: build
 	scripts/chaos-actors $(WEIR) --faults 5 --tokens 500 --hops 10 --network auto
 	scripts/guarantees-actors $(WEIR)
-	scripts/chaos-data $(WEIR) --faults 8
-	scripts/chaos-jobs $(WEIR) --jobs 4 --mib 128
-	scripts/chaos-cluster-stream $(WEIR) --kills 5 --events 6000 --workers 3
-	scripts/eval-cluster $(WEIR)
 	scripts/actors-cluster $(WEIR)
-	@scripts/setup --browser && scripts/test-dashboard $(WEIR)
+	scripts/eval-cluster $(WEIR)
+
+verify-part-3: build test-broker
+	scripts/chaos-stream $(WEIR) --kills 5 --events 10000 --seed 1
+	scripts/chaos-cluster-stream $(WEIR) --kills 5 --events 6000 --workers 3
 	scripts/savepoint-cluster $(WEIR)
-	scripts/trace-cluster $(WEIR)
-	scripts/files-cluster $(WEIR)
-	scripts/soak $(WEIR) --seconds 60
 	scripts/rebalance-cluster $(WEIR) --stay 5
+	scripts/check-example
+
+verify-part-4: build test-broker
+	scripts/chaos-jobs $(WEIR) --jobs 4 --mib 128
+	scripts/files-cluster $(WEIR)
+	scripts/trace-cluster $(WEIR)
+	@scripts/setup --browser && scripts/test-dashboard $(WEIR)
+	scripts/soak $(WEIR) --seconds 60
+
+verify-part-5:
 	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
 
 test-jobs: build ## The golden jobs with the release binary (NAME=word-count for one)

@@ -14,26 +14,31 @@ let strict: [SwiftSetting] = [
     .unsafeFlags(["-enable-testing"], .when(configuration: .release)),
 ]
 
-/// A target with the package's settings: a folder below `Sources/`, by whose name it is called.
+/// Compiles a target without optimisation, which takes a third of the time.
+let unoptimised = SwiftSetting.unsafeFlags(["-Onone"], .when(configuration: .release))
+
+/// A target in a folder below `Sources/`, named after that folder.
+///
+/// A cold target runs no code per record, message or key-value request, so it is not optimised
+/// (`docs/decisions/0084-only-the-data-path-is-optimised.md`).
 func target(
     _ folder: String,
     _ dependencies: [Target.Dependency] = [],
-    exclude: [String] = [],
-    resources: [Resource] = []
+    isCold: Bool = false,
+    exclude: [String] = []
 ) -> Target {
     .target(
         name: String(folder.split(separator: "/").last ?? ""),
         dependencies: dependencies,
         path: "Sources/\(folder)",
         exclude: exclude,
-        resources: resources,
-        swiftSettings: strict
+        swiftSettings: isCold ? strict + [unoptimised] : strict
     )
 }
 
 /// C code, or a library of the system.
-func cTarget(_ name: String, links library: String) -> Target {
-    .target(name: name, path: "Sources/Base/C/\(name)", linkerSettings: [.linkedLibrary(library)])
+func cTarget(_ name: String, links libraries: String...) -> Target {
+    .target(name: name, path: "Sources/Base/C/\(name)", linkerSettings: libraries.map { .linkedLibrary($0) })
 }
 
 func systemLibrary(_ name: String, pkgConfig: String?, debian: String) -> Target {
@@ -63,9 +68,6 @@ func connector(
     ]
 }
 
-/// Tests aren't optimised where what they test is: they run for moments, and take long to compile.
-let unoptimised = SwiftSetting.unsafeFlags(["-Onone"], .when(configuration: .release))
-
 /// A test target of `Tests/`.
 func tests(_ name: String, _ dependencies: [Target.Dependency], resources: [String] = []) -> Target {
     .testTarget(name: name, dependencies: dependencies, exclude: resources, swiftSettings: strict + [unoptimised])
@@ -90,15 +92,14 @@ let withSwiftInside =
         "CoreFoundation", "_FoundationICU", "_FoundationCollections", "_FoundationCShims", "BlocksRuntime",
         "swiftSynchronization",
     ].map { "-l" + $0 } + ["-Xlinker", "--end-group"]
+    // Exporting all symbols slows down every start, and `BuildCommit` looks up only this one.
+    + ["-Xlinker", "--no-export-dynamic", "-Xlinker", "--export-dynamic-symbol=weir_commit"]
 
 let yaml = Target.Dependency.product(name: "Yams", package: "Yams")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nio: [Target.Dependency] = [nioCore, .product(name: "NIOPosix", package: "swift-nio")]
-let nioTLS = Target.Dependency.product(name: "NIOTLS", package: "swift-nio")
-let tls = Target.Dependency.product(name: "NIOSSL", package: "swift-nio-ssl")
-let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 let http1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let httpTypes = Target.Dependency.product(name: "HTTPTypes", package: "swift-http-types")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
@@ -107,9 +108,8 @@ let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collect
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
 let hummingbird = Target.Dependency.product(name: "Hummingbird", package: "hummingbird")
 let hummingbirdCore = Target.Dependency.product(name: "HummingbirdCore", package: "hummingbird")
-let hummingbirdTLS = Target.Dependency.product(name: "HummingbirdTLS", package: "hummingbird")
 
-// The floors of `Sources/`: a floor uses those above it in this file. `scripts/check-layers` holds the arrows.
+// The layers of `Sources/`. A layer may use those above it in this file, and `scripts/check-layers` enforces that.
 
 /// What `make` says is built: plain `swift build` knows no commit, as SwiftPM remembers what a manifest said before.
 let commit = Context.environment["WEIR_COMMIT"].flatMap { $0.isEmpty ? nil : $0 }
@@ -125,6 +125,7 @@ let cLibraries: [Target] = [
     .target(name: "CPlatform", path: "Sources/Base/C/CPlatform"),
     .target(name: "CRocksdb", path: "Sources/Base/C/CRocksdb"),
     cTarget("CCrypto", links: "crypto"),
+    cTarget("CTLS", links: "ssl", "crypto"),
     systemLibrary("CZstd", pkgConfig: "libzstd", debian: "libzstd-dev"),
     systemLibrary("CZlib", pkgConfig: "zlib", debian: "zlib1g-dev"),
     systemLibrary("CLzma", pkgConfig: "liblzma", debian: "liblzma-dev"),
@@ -149,10 +150,13 @@ let language: [Target] = [
     target("Language/FluentSyntax", ["CoreTypes"]),
     target("Language/JobPlan", ["CoreTypes", "WireFormat", "FluentSyntax"]),
     target("Language/ConnectorKit", ["CoreTypes"]),
+]
+
+let engine: [Target] = [
     target(
-        "Language/Engine",
+        "Engine",
         ["CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "ConnectorKit", "RegularExpressions", "CKernels"]
-    ),
+    )
 ]
 
 let consensus: [Target] = [
@@ -164,31 +168,24 @@ let consensus: [Target] = [
 
 let cluster: [Target] = [
     target("Cluster/ClusterCore", ["CoreTypes", "WireFormat"]),
-    // Generated code, for which the package's settings are too strict.
-    .target(
-        name: "ClusterMessages",
-        dependencies: [protobuf],
-        path: "Sources/Cluster/ClusterMessages",
-        exclude: ["cluster.proto"],
-        swiftSettings: [.swiftLanguageMode(.v6)]
-    ),
-    target("Cluster/Credentials", ["CoreTypes", "Environment", "Platform", "CCrypto"]),
-    target("Cluster/SecureChannels", ["CoreTypes", "Environment", "Credentials", nioCore, nioTLS, tls]),
+    target("Cluster/ClusterMessages", exclude: ["cluster.proto"]),
+    target("Cluster/Credentials", ["CoreTypes", "Environment", "Platform", "CCrypto"], isCold: true),
+    target("Cluster/SecureChannels", ["CoreTypes", "Environment", "Credentials", "CTLS", nioCore]),
     target(
         "Cluster/ClusterService",
         [
             "CoreTypes", "WireFormat", "RaftCore", "GossipCore", "ClusterCore", "Environment", "Platform",
-            "RaftStorage", "ClusterMessages", "Credentials", "SecureChannels", "Compression", protobuf,
+            "RaftStorage", "ClusterMessages", "Credentials", "SecureChannels", "Compression",
         ] + nio
     ),
 ]
 
 let services: [Target] = [
-    target("Services/Maps/Maps", ["CoreTypes", "WireFormat", "ClusterCore"]),
+    target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
     target(
         "Services/Data/DataService",
-        ["CoreTypes", "ClusterCore", "ClusterService", "DataCore", "Environment", "Platform"]
+        ["CoreTypes", "FluentSyntax", "ClusterCore", "ClusterService", "DataCore", "Environment", "Platform"]
     ),
     target(
         "Services/Actors/ActorsCore",
@@ -202,10 +199,10 @@ let services: [Target] = [
         "Services/Actors/ActorService",
         [
             "CoreTypes", "FluentSyntax", "Engine", "ClusterService", "DataCore", "DataService", "ActorsCore",
-            "Environment", "Platform", "Telemetry",
+            "Environment", "Platform", "Telemetry", "WireFormat", "JobPlan", "ClusterCore",
         ]
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"]),
+    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"], isCold: true),
     target(
         "Services/Jobs/Storage",
         [
@@ -224,25 +221,38 @@ let services: [Target] = [
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "Telemetry", "WorkerService",
-        ]
-    ),
-    target(
-        "Services/Jobs/ProgramService",
-        [
-            "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
-            "ClusterCore", "ClusterService", "Credentials", "Maps", "Platform", "Storage", "SecureChannels",
-            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
-            "DataCore", "DataService",
-        ]
+        ],
+        isCold: true
     ),
     target(
         "Services/Jobs/JobManagement",
         [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
-            "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Maps", "Platform", "Storage",
-            "SecureChannels", "WorkerService", "JobExecution", "ProgramService", "Telemetry", "PathCalls", "ActorsCore",
-            "ActorService", "DataCore", "DataService", protobuf,
+            "ClusterCore", "ClusterService", "ClusterMessages", "Credentials", "Platform", "Storage", "SecureChannels",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls",
+        ],
+        isCold: true
+    ),
+]
+
+let runtime: [Target] = [
+    target(
+        "Runtime/ProgramRuntime",
+        [
+            "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
+            "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
+            "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
+            "DataCore", "DataService",
         ]
+    ),
+    target(
+        "Runtime/NodeRuntime",
+        [
+            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
+            "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
+            "Telemetry", "ActorService", "DataCore", "DataService",
+        ],
+        isCold: true
     ),
 ]
 
@@ -255,28 +265,40 @@ let programs: [Target] = [
         path: "examples/connector/Sources",
         swiftSettings: [.swiftLanguageMode(.v6)]
     ),
+    .target(name: "WebAssets", path: "Sources/Program/WebAssets", exclude: ["Dashboard", "openapi.json"]),
+    target(
+        "Program/APIClient",
+        [
+            "CoreTypes", "ClusterCore", "ClusterService", "JobsCore", "JobExecution", "JobManagement", "RaftKV",
+            "DataCore", "DataService", "ProgramRuntime", "SecureChannels", "Environment", "Platform", "Telemetry",
+            http1,
+        ] + nio,
+        isCold: true
+    ),
     target(
         "Program/ControlAPI",
         [
-            "CoreTypes", "ClusterCore", "JobsCore", "Maps", "ClusterService", "Environment", "Platform",
-            "ProgramService", "JobManagement", "Credentials", "Telemetry", "WireFormat", "Engine", "FluentSyntax",
-            "ActorsCore", "DataCore", "DataService", hummingbird, hummingbirdCore, hummingbirdTLS, tls, httpTypes,
-            logging, http1,
-        ] + nio,
-        resources: [.embedInCode("openapi.json"), .embedInCode("Dashboard")]
+            "CoreTypes", "ClusterCore", "JobsCore", "RaftKV", "ClusterService", "Environment", "Platform",
+            "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
+            "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
+            "DataService", "APIClient", "WebAssets", hummingbird, hummingbirdCore, httpTypes, logging, http1,
+        ] + nio
     ),
     target(
         "Program/ConnectorCatalog",
-        ["ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector"]
+        ["ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector"],
+        isCold: true
     ),
     target(
         "Program/CommandLineTool",
         [
-            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "Maps", "Engine", "ConnectorKit",
+            "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ClusterCore", "RaftKV", "Engine", "ConnectorKit",
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
-            "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramService", "JobManagement",
-            "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", arguments, yaml,
-        ]
+            "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
+            "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
+            "NodeRuntime", "APIClient", arguments, yaml,
+        ],
+        isCold: true
     ),
     .executableTarget(
         name: "weir",
@@ -301,24 +323,28 @@ let connectors: [Target] =
 let testTargets: [Target] = [
     tests("CoreTypesTests", ["CoreTypes"]),
     tests("RaftCoreTests", ["RaftCore", "CoreTypes"], resources: ["Scenarios"]),
+    tests("ClusterMessagesTests", ["ClusterMessages", "CoreTypes"]),
     tests("GossipCoreTests", ["GossipCore", "CoreTypes"]),
     tests("ClusterCoreTests", ["ClusterCore", "CoreTypes"]),
     tests("DataCoreTests", ["DataCore", "ClusterCore", "CoreTypes", "WireFormat"]),
     tests(
         "DataServiceTests",
-        ["DataService", "DataCore", "ClusterService", "ClusterCore", "CoreTypes", "Environment", "Platform"]
+        [
+            "DataService", "DataCore", "FluentSyntax", "ClusterService", "ClusterCore", "CoreTypes", "Environment",
+            "Platform",
+        ]
     ),
     tests("ActorsCoreTests", ["ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]),
     tests(
         "ActorSimulationTests",
         ["ActorSimulation", "ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]
     ),
-    tests("MapsTests", ["Maps", "ClusterCore", "CoreTypes"]),
+    tests("RaftKVTests", ["RaftKV", "ClusterCore", "CoreTypes"]),
     tests(
         "ClusterServiceTests",
         [
-            "ClusterService", "ClusterMessages", "RaftCore", "GossipCore", "ClusterCore", "Maps", "CoreTypes",
-            "Credentials", "Environment", "Platform", protobuf, .product(name: "NIOEmbedded", package: "swift-nio"),
+            "ClusterService", "ClusterMessages", "RaftCore", "GossipCore", "ClusterCore", "RaftKV", "CoreTypes",
+            "Credentials", "Environment", "Platform", .product(name: "NIOEmbedded", package: "swift-nio"),
         ] + nio
     ),
     tests("LinearizabilityTests", ["Linearizability", "CoreTypes"]),
@@ -352,7 +378,7 @@ let testTargets: [Target] = [
         "LanguageReferenceTests",
         [
             "ConnectorCatalog", "ConnectorKit", "JobsCore", "CoreTypes", "FluentSyntax", "JobPlan", "JobExecution",
-            "ProgramService", "ReferenceInterpreter",
+            "ProgramRuntime", "ReferenceInterpreter",
         ]
     ),
     tests("RegularExpressionsTests", ["RegularExpressions"]),
@@ -363,7 +389,7 @@ let testTargets: [Target] = [
         "CommandLineToolTests",
         [
             "CommandLineTool", "ControlAPI", "CoreTypes", "JobsCore", "Credentials", "FluentSyntax", "JobExecution",
-            "JobPlan", "Platform", "ProgramService", "JobManagement",
+            "JobPlan", "Platform", "ProgramRuntime", "JobManagement", "APIClient", "WireFormat",
         ],
         resources: ["Golden"]
     ),
@@ -371,7 +397,7 @@ let testTargets: [Target] = [
         "EngineTests",
         [
             "Engine", "EngineTestKit", "FluentSyntax", "JobPlan", "CoreTypes", "ConnectorKit", "WireFormat",
-            "RegularExpressions", "Environment", "Platform", "Storage",
+            "RegularExpressions", "Environment", "Platform", "Storage", "CKernels",
         ]
     ),
     tests("TidyTests", []),
@@ -383,7 +409,7 @@ let testTargets: [Target] = [
     tests(
         "SecureChannelsTests",
         [
-            "SecureChannels", "Credentials", "CredentialsTestKit", "CoreTypes", nioTLS, tls,
+            "SecureChannels", "Credentials", "CredentialsTestKit", "CoreTypes",
             .product(name: "NIOEmbedded", package: "swift-nio"),
         ] + nio
     ),
@@ -409,32 +435,40 @@ let testTargets: [Target] = [
         ]
     ),
     tests(
-        "ProgramServiceTests",
+        "ProgramRuntimeTests",
         [
-            "ProgramService", "ClusterService", "ConnectorCatalog", "ConnectorKit", "JobsCore", "CoreTypes",
-            "Credentials", "Environment", "FluentSyntax", "JobPlan", "JobExecution", "Platform", "ClusterCore", "Maps",
+            "ProgramRuntime", "ClusterService", "ConnectorCatalog", "ConnectorKit", "JobsCore", "CoreTypes",
+            "Credentials", "Environment", "FluentSyntax", "JobPlan", "JobExecution", "Platform", "ClusterCore",
+            "RaftKV",
             "ActorSimulation", "Telemetry",
         ]
     ),
     tests(
         "JobManagementTests",
         [
-            "DataService", "JobManagement", "ProgramService", "ClusterService", "ConnectorCatalog", "ConnectorKit",
-            "JobsCore", "CoreTypes", "Credentials", "Environment", "FluentSyntax", "JobPlan", "JobExecution",
-            "Platform", "ClusterCore", "Maps", "Telemetry",
+            "JobManagement", "ClusterService", "ConnectorCatalog", "ConnectorKit", "JobsCore", "CoreTypes",
+            "Credentials", "Environment", "FluentSyntax", "JobPlan", "JobExecution", "Platform", "ClusterCore",
+            "Telemetry",
+        ]
+    ),
+    tests(
+        "NodeRuntimeTests",
+        [
+            "NodeRuntime", "DataService", "JobManagement", "ProgramRuntime", "ClusterService", "ConnectorCatalog",
+            "JobsCore", "CoreTypes", "Credentials", "Environment", "Platform", "ClusterCore", "Telemetry",
         ]
     ),
     tests(
         "ControlAPITests",
         [
             "ControlAPI", "ClusterService", "ConnectorCatalog", "CoreTypes", "JobManagement", "Platform",
-            "ProgramService", "ClusterCore", "Maps", httpTypes, http1, tls,
+            "ProgramRuntime", "ClusterCore", "RaftKV", httpTypes, http1, "APIClient", "NodeRuntime",
             .product(name: "NIOEmbedded", package: "swift-nio"),
         ] + nio
     ),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),
     tests("ConnectorCatalogTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes"]),
-    tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramService"]),
+    tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
     tests("IntegrationTests", ["CoreTypes", "CRdkafka", "KafkaTestKit"]),
 ]
@@ -461,6 +495,7 @@ let fuzzTargets: [Target] =
         fuzz("TimeZone", ["Engine"]),
         fuzz("Rows", ["Engine", "EngineTestKit", "WireFormat", "ConnectorKit", "Storage"]),
         fuzz("Messages", ["WorkerService", "JobPlan", "FluentSyntax"]),
+        fuzz("ClusterMessages", ["ClusterMessages"]),
         fuzz("Credentials", ["Credentials", "CoreTypes"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
@@ -468,18 +503,44 @@ let fuzzTargets: [Target] =
         fuzz("History", ["CommandLineTool", "Engine", "JobPlan"]),
     ]
 
+let allTargets: [Target] =
+    cLibraries + base + language + engine + consensus + cluster + services + runtime + programs + simulation
+    + connectors
+    + testTargets + fuzzTargets
+
+/// The targets that one test target needs.
+///
+/// SwiftPM otherwise builds every target before it runs any test.
+@MainActor func targets(neededBy name: String) -> [Target] {
+    var needed: Set<String> = [name]
+    var pending = [name]
+    while let next = pending.popLast() {
+        for dependency in allTargets.first(where: { $0.name == next })?.dependencies ?? [] {
+            switch dependency {
+            case .byNameItem(let name, _), .targetItem(let name, _):
+                if needed.insert(name).inserted { pending.append(name) }
+            default: break
+            }
+        }
+    }
+    return allTargets.filter { needed.contains($0.name) }
+}
+
+/// `make test-target` sets the variable.
+let selectedTargets = Context.environment["WEIR_TEST_TARGET"].map { targets(neededBy: $0) }
+
 let package = Package(
     name: "weir",
-    products: [
-        .executable(name: "weir", targets: ["weir"]),
-        .library(name: "ConnectorKit", targets: ["ConnectorKit", "CoreTypes"]),
-        .library(name: "WeirTool", targets: ["WeirTool"]),
-    ],
+    products: selectedTargets != nil
+        ? []
+        : [
+            .executable(name: "weir", targets: ["weir"]),
+            .library(name: "ConnectorKit", targets: ["ConnectorKit", "CoreTypes"]),
+            .library(name: "WeirTool", targets: ["WeirTool"]),
+        ],
     dependencies: [
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
-        .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
-        .package(url: "https://github.com/apple/swift-protobuf", from: "1.39.0"),
         .package(url: "https://github.com/apple/swift-collections", from: "1.2.0"),
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0", traits: []),
         .package(url: "https://github.com/apple/swift-log", from: "1.14.0"),
@@ -487,6 +548,5 @@ let package = Package(
         .package(url: "https://github.com/jpsim/Yams", from: "6.2.0"),
         .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.0", traits: []),
     ],
-    targets: cLibraries + base + language + consensus + cluster + services + programs + simulation + connectors
-        + testTargets + fuzzTargets
+    targets: selectedTargets ?? allTargets
 )

@@ -17,11 +17,8 @@ struct Ban: Sendable, CustomStringConvertible {
     var description: String { "\(self.pattern) in \(self.folders.count) folders" }
 
     /// Decisions and data: the same result on every run, no input or output, no waiting.
-    static let pure = [
-        "Base/CoreTypes", "Base/WireFormat", "Base/RegularExpressions", "Base/Compression", "Language",
-        "Consensus/RaftCore", "Consensus/GossipCore", "Cluster/ClusterCore", "Services/Maps/Maps",
-        "Services/Jobs/JobsCore", "Services/Data/DataCore", "Services/Actors/ActorsCore",
-    ].map { "Sources/\($0)" }
+    static let pure = ((try? SourceFile.text(of: "Sources/pure-targets.txt")) ?? "").split(separator: "\n")
+        .filter { !$0.hasPrefix("#") }.map { "Sources/\($0)" }
 
     static let everywhere = ["Sources", "connectors"]
 

@@ -11,7 +11,7 @@ import Testing
     }
 
     static let floors = [
-        Floor(folder: "Sources/Language/Engine", rooms: ["Runtime", "Records", "Batch", "Streams", "Data", "Actors"]),
+        Floor(folder: "Sources/Engine", rooms: ["Runtime", "Records", "Batch", "Streams", "Data", "Actors"]),
         Floor(
             folder: "Sources/Services/Jobs/WorkerService",
             rooms: ["Exchange", "Batch", "Streams", "Processes"]
