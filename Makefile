@@ -78,28 +78,19 @@ demo: build      ## Count the words of real files (INPUT='/usr/share/common-lice
 	@scripts/demo $(WEIR) '$(INPUT)'
 endif
 
-# `swift test` would evaluate the manifests of all packages again before it started this program.
-TEST_PROGRAM := weirPackageTests.xctest --testing-library swift-testing
-TEST := WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests $(RELEASE)/release/$(TEST_PROGRAM)
-
-# Their nodes go by real clocks: they don't run beside tests that take all processors, nor all at once.
-TIMED := ^(ClusterServiceTests|ControlAPITests)\.
+# `swift test` would evaluate the manifests of all packages again before it started the tests.
+TEST = WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests $(1)/weirPackageTests.xctest '$(FILTER)'
 
 test: test-broker  ## The tests (FILTER='part of a sentence', DEPTH=10: ten times as many random ones)
 	$(BUILD) --build-tests
-ifdef FILTER
-	$(TEST) --filter '$(FILTER)'
-else
-	SWT_EXPERIMENTAL_MAXIMUM_PARALLELIZATION_WIDTH=8 $(TEST) --filter '$(TIMED)'
-	$(TEST) --skip '$(TIMED)'
-endif
+	$(call TEST,$(RELEASE)/release)
 
 .PHONY: test-target
 test-target: setup ## The tests of one target, built incrementally and unoptimised (NAME=RaftCore FILTER='part of a sentence')
 	@test -n '$(NAME)' || { echo 'test-target: name a target, as in: make test-target NAME=RaftCore' >&2; exit 2; }
 	WEIR_COMMIT= WEIR_TEST_TARGET=$(NAME)Tests scripts/swift-build --build-tests --scratch-path .build-target \
 		--disable-build-manifest-caching
-	WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests .build-target/debug/$(TEST_PROGRAM) $(if $(FILTER),--filter '$(FILTER)')
+	$(call TEST,.build-target/debug)
 
 demo-stream: build test-broker ## Clickstream between two topics of a broker: events made, windows written, time behind
 	scripts/demo-stream $(WEIR)

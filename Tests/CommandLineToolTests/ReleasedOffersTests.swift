@@ -46,7 +46,8 @@ import Testing
 
     @Test func `every builtin and form that was released is there`() throws {
         let present = Set(Builtin.names).union(SpecialForm.allCases.map(\.rawValue))
-            .union(DefiningForm.allCases.map(\.rawValue))
+            .union(DefiningForm.allCases.map(\.rawValue)).union(DataForm.allCases.map(\.rawValue))
+            .union(StreamSetting.allCases.map(\.rawValue))
 
         #expect(try Self.offered("builtins").subtracting(present) == [])
     }

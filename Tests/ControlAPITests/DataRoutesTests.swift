@@ -47,7 +47,7 @@ import Testing
         }
 
         #expect(statuses == [200, 404])
-        #expect(spaces.hasPrefix(#"{"spaces":[{"name":"map:new","rows":1,"items":0,"bytes":"#))
+        #expect(spaces.contains(#""spaces":[{"bytes":83,"items":0,"name":"map:new","rows":1}]"#))
         #expect(!spaces.contains("map:old"))
     }
 

@@ -4,7 +4,7 @@ package import NIOCore
 
 /// The settings and certificates of one side of TLS connections.
 ///
-/// It is `Sendable` because OpenSSL lets threads share a context that is no longer modified.
+/// SAFETY: OpenSSL lets threads share a context that is no longer modified.
 @safe package final class TLSContext: @unchecked Sendable {
     enum Version: Int32 {
         case tls12 = 0x0303
