@@ -29,6 +29,9 @@ final class TLSChannelCodec: ChannelDuplexHandler {
     private var pending: [(plaintext: ByteBuffer, promise: EventLoopPromise<Void>?)] = []
     private var isFlushRequested = false
 
+    /// Each read reuses this storage, unless a later handler still refers to it.
+    private var decrypted = ByteBuffer()
+
     init(_ connection: TLSConnection, checksServerName: Bool = false) {
         self.connection = connection
         self.checksServerName = checksServerName
@@ -67,7 +70,10 @@ final class TLSChannelCodec: ChannelDuplexHandler {
                 try self.checkServerName(context)
                 self.state = .open
             }
-            if self.state == .open { hasEnded = try self.connection.decrypt(into: &plaintext) }
+            if self.state == .open {
+                defer { plaintext = self.decrypted }
+                hasEnded = try self.connection.decrypt(into: &self.decrypted)
+            }
         } catch {
             failure = error
         }
@@ -80,7 +86,7 @@ final class TLSChannelCodec: ChannelDuplexHandler {
         if wasHandshaking, isOpen {
             context.fireUserInboundEventTriggered(TLSHandshakeCompleted())
             // A handler that refuses the peer has closed the channel, and nothing may be read from that peer.
-            if self.state == .closing { plaintext.clear() }
+            if self.state == .closing { plaintext = ByteBuffer() }
             if self.isFlushRequested { self.flush(context: context) }
         }
         if plaintext.readableBytes > 0 { context.fireChannelRead(self.wrapInboundOut(plaintext)) }

@@ -27,6 +27,9 @@ internal import NIOCore
     private static let recordBytesLimit = 16 << 10
     private static let recordOverheadBytes = 128
 
+    /// An output buffer that has grown beyond this size is not kept for the next write.
+    private static let keptBytesLimit = 4 << 20
+
     private let pointer: OpaquePointer
     private let transport: Transport
     private let serverName: String?
@@ -74,8 +77,13 @@ internal import NIOCore
     func receive(_ ciphertext: ByteBuffer) { self.transport.input = ciphertext }
 
     /// Takes the ciphertext that is ready for the peer.
+    ///
+    /// The connection keeps the storage, and reuses it if the channel has released it by the next write.
     func takeOutput() -> ByteBuffer? {
-        self.transport.output.readableBytes == 0 ? nil : exchange(&self.transport.output, with: ByteBuffer())
+        let count = self.transport.output.readableBytes
+        guard count > 0 else { return nil }
+        defer { if self.transport.output.capacity > Self.keptBytesLimit { self.transport.output = ByteBuffer() } }
+        return self.transport.output.readSlice(length: count)
     }
 
     /// Advances the handshake, and returns whether it is complete.
@@ -87,16 +95,15 @@ internal import NIOCore
         }
     }
 
-    /// Appends the plaintext of all complete records, and returns whether the peer has sent `close_notify`.
+    /// Replaces `plaintext` with that of all complete records, and returns whether the peer has sent `close_notify`.
     func decrypt(into plaintext: inout ByteBuffer) throws(TLSError) -> Bool {
         // The channel can reuse its receive buffer only if no other reference to it remains.
         defer { self.transport.input = ByteBuffer() }
+        // The first record may have begun in an earlier read.
+        plaintext.clear(minimumCapacity: self.transport.input.readableBytes + Self.recordBytesLimit)
         while true {
             var status = weir_tls_status.failed
-            // Plaintext is shorter than its ciphertext, so the buffer grows only for a record that began earlier.
-            let capacity =
-                plaintext.writableBytes > 0 ? 1 : self.transport.input.readableBytes + Self.recordOverheadBytes
-            unsafe plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: capacity) { space in
+            unsafe plaintext.writeWithUnsafeMutableBytes(minimumWritableBytes: 1) { space in
                 guard let start = space.baseAddress else { return 0 }
                 var count = 0
                 status = unsafe weir_tls_read(self.pointer, start, space.count, &count)
@@ -116,7 +123,8 @@ internal import NIOCore
         let count = plaintext.readableBytes
         guard count > 0 else { return }
         let recordCount = count / Self.recordBytesLimit + 1
-        self.transport.output.reserveCapacity(minimumWritableBytes: count + recordCount * Self.recordOverheadBytes)
+        let capacity = count + recordCount * Self.recordOverheadBytes
+        if self.transport.output.readableBytes == 0 { self.transport.output.clear(minimumCapacity: capacity) }
         let status = unsafe plaintext.withUnsafeReadableBytes { bytes in
             unsafe bytes.baseAddress.map { unsafe weir_tls_write(self.pointer, $0, count) }
         }
