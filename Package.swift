@@ -19,7 +19,7 @@ let unoptimised = SwiftSetting.unsafeFlags(["-Onone"], .when(configuration: .rel
 
 /// A target in a folder below `Sources/`, named after that folder.
 ///
-/// A cold target runs no code per record, message or key-value request, so it is not optimised
+/// A cold target runs no code per record, message, key-value request or simulated step, so it is not optimised
 /// (`docs/decisions/0084-only-the-data-path-is-optimised.md`).
 func target(
     _ folder: String,
@@ -202,7 +202,7 @@ let services: [Target] = [
             "Environment", "Platform", "Telemetry", "WireFormat", "JobPlan", "ClusterCore",
         ]
     ),
-    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"], isCold: true),
+    target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"]),
     target(
         "Services/Jobs/Storage",
         [
@@ -221,8 +221,7 @@ let services: [Target] = [
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "Platform",
             "Storage", "SecureChannels", "Telemetry", "WorkerService",
-        ],
-        isCold: true
+        ]
     ),
     target(
         "Services/Jobs/JobManagement",
