@@ -72,7 +72,7 @@ final class ProgramStorage: Sendable {
             switch warning {
             case .storeFull: warn("the program waits: \(DataCalls.refusal(.full).message)")
             case .journalFull:
-                warn("the program has done more than its journal keeps: it goes on, and fails if its node is lost")
+                warn("the program has done more than its journal keeps: it continues, but fails if its node is lost")
             case .discarded: preconditionFailure("a program's writer stops instead of discarding a write")
             }
         }

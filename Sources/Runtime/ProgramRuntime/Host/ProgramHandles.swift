@@ -52,7 +52,7 @@ final class ProgramHandles {
         return handle
     }
 
-    /// Nil where the value is something else.
+    /// Returns nil if the value is not a map, queue or lock.
     func dataReference(_ value: Value) -> DataReference? {
         guard value.dataForm != nil, case .data(let reference, _) = self.handles[Int(value.bits)] else { return nil }
         return reference

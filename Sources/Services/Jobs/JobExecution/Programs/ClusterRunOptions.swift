@@ -24,14 +24,13 @@ package struct ClusterRunOptions: Sendable {
     /// Secures the connections to them, where those of the cluster are.
     package var security: NodeTLS?
 
-    /// Asked before output is made visible, with the tickets of its sinks; false where another run has taken the place of
-    /// this one.
+    /// Receives the sink tickets before output is committed, and returns false if another run has replaced this one.
     package var mayCommit: @Sendable (_ tickets: [String]) -> Bool
 
-    /// Whether another run goes on with what the workers of this one have stored.
+    /// Whether another run resumes from the output that the workers of this one have stored.
     package var keepsOutput: @Sendable () -> Bool
 
-    /// How often a job begins again what was lost; nil: as usual.
+    /// The number of times that a job restarts lost subtasks; nil selects the default.
     package var restartLimit: Int?
 
     package init(

@@ -32,7 +32,7 @@ package enum LogLevel: String, Sendable {
 /// How a program ended.
 package enum RunOutcome: Sendable {
     case finished
-    /// A job or a top-level form failed: the text for people, with source positions.
+    /// A job or a top-level form failed, with a message that includes source positions.
     case failed(String)
     /// The program doesn't check or compile, or a job's options are wrong.
     case refused([Diagnostic])
