@@ -29,6 +29,8 @@ package struct EvaluationError: Error, Hashable, Sendable {
         case cancelled
         /// A host function failed: a job that can't be submitted, a wait that failed.
         case host(message: String)
+        /// A call to a service, or to another system, failed.
+        case call(CallFailure)
     }
 
     package let code: Code
@@ -78,6 +80,7 @@ extension EvaluationError.Code {
         case .unsetParameter: "unset-parameter"
         case .cancelled: "cancelled"
         case .host: "host"
+        case .call(let failure): failure.kind.rawValue
         }
     }
 
@@ -141,6 +144,8 @@ extension EvaluationError.Code {
             "\(what) wasn't finished: the job was cancelled"
         case .host(let message):
             message
+        case .call(let failure):
+            failure.message
         }
     }
 }

@@ -54,7 +54,8 @@ extension Expression {
     package var onlyDefines: Bool {
         guard case .define(_, let value) = self.kind else { return false }
         return switch value.kind {
-        case .lambda, .constant, .builtin(.distributedActor, _), .builtin(.invariant, _): true
+        case .lambda, .constant, .builtin(.defineCircuitBreaker, _): true
+        case .builtin(let builtin, _): builtin.effects.contains(.defines)
         case .connector(let name, _, _): DataForm(rawValue: name) != nil
         default: false
         }

@@ -26,6 +26,15 @@ extension Builtin {
         }
     }
 
+    /// The hint for a call in a request handler, an operation, a health check or a consumer.
+    var adviceInTask: String {
+        switch self {
+        case .withLock: "use distributed-transaction, or send the work to a singleton actor"
+        case .leaseItem: "use consume, which leases and acknowledges items, or dequeue!"
+        default: "call it at the top level, and use its result in the service"
+        }
+    }
+
     /// The hint for a call in an actor.
     var adviceInActor: String {
         switch self {
@@ -33,6 +42,8 @@ extension Builtin {
             "only clauses of an actor with :durable false wait; (? other (get)) here sends the answer to the clause "
                 + "((answer (get) value) …)"
         case .withLock, .leaseItem: self.adviceInTransaction
+        case .remoteCall, .withCircuitBreaker:
+            "a durable actor's step may be retried; use :durable false, or enqueue! the work and consume the queue"
         default: "do it at the top level, and send the actor what comes of it"
         }
     }

@@ -47,7 +47,20 @@ extension Builtin {
         [.only(.lookup), .only(.side), .only(.record), .only(.file)].contains(self.context)
     }
 
-    var worksInActors: Bool { ![.topLevel, .blocking].contains(self.context) }
+    var worksInActors: Bool { ![.topLevel, .topLevelOrTask, .blocking].contains(self.context) }
 
-    package var isRefusedInTransactions: Bool { [.topLevel, .blocking, .topLevelOrActor].contains(self.context) }
+    package var isRefusedInTransactions: Bool {
+        [.topLevel, .topLevelOrTask, .blocking, .topLevelOrActor].contains(self.context)
+    }
+
+    /// Whether it only builds or reads a value of a service, so that any host can evaluate it.
+    package var isServiceValue: Bool { self.handler == .services && self.context == .outsideJobs }
+
+    package var isRoute: Bool { [.getRoute, .postRoute, .putRoute, .patchRoute, .deleteRoute].contains(self) }
+
+    /// Whether its name stands for a middleware function.
+    package var isMiddleware: Bool { [.rateLimit, .requireToken, .logRequests, .cors].contains(self) }
+
+    /// Whether released programs could use its name for their own functions and messages.
+    var isAddedAfterRelease: Bool { self.rawValue > Builtin.watchMap.rawValue }
 }

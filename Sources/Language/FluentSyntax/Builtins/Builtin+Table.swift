@@ -174,10 +174,10 @@ extension Builtin {
         case .clusterJoin:
             Row("cluster:join", 1...2, "name [options]", .cluster, [.writes, .external], .topLevel, .never)
                 .accepting(options: ["seeds", "gossip-port", "data-port", "host", "token", "data", "roles", "insecure"])
-        case .clusterNodes: Row("cluster:nodes", 0...0, "", .cluster, .reads, .topLevel, .host)
-        case .clusterSelf: Row("cluster:self", 0...0, "", .cluster, .reads, .topLevel, .host)
-        case .clusterLeader: Row("cluster:leader", 0...0, "", .cluster, .reads, .topLevel, .host)
-        case .clusterNodeCount: Row("cluster:node-count", 0...0, "", .cluster, .reads, .topLevel, .host)
+        case .clusterNodes: Row("cluster:nodes", 0...0, "", .cluster, .reads, .topLevelOrTask, .host)
+        case .clusterSelf: Row("cluster:self", 0...0, "", .cluster, .reads, .topLevelOrTask, .host)
+        case .clusterLeader: Row("cluster:leader", 0...0, "", .cluster, .reads, .topLevelOrTask, .host)
+        case .clusterNodeCount: Row("cluster:node-count", 0...0, "", .cluster, .reads, .topLevelOrTask, .host)
         case .clusterOnNodeJoin:
             Row("cluster:on-node-join", 1...1, "function", .cluster, [.writes, .callback], .topLevel, .never)
         case .clusterOnNodeLeave:
@@ -209,7 +209,7 @@ extension Builtin {
                 2...2,
                 "name options",
                 .actors,
-                [.writes, .callback, .plannable, .persists],
+                [.writes, .callback, .plannable, .persists, .defines],
                 .anywhere,
                 .never
             )
@@ -271,11 +271,45 @@ extension Builtin {
                 2...2,
                 "name function",
                 .actors,
-                [.writes, .callback, .plannable],
+                [.writes, .callback, .plannable, .defines],
                 .anywhere,
                 .never
             )
         case .stateOf: Row("state-of", 1...1, "actor", .actors, .reads, .only(.invariant), .never)
+
+        // Services
+        case .defineService: .definition("define-service", "name options")
+        case .defineHealthCheck: .definition("define-health-check", "name options")
+        case .consume: .definition("consume", "queue function [options]")
+        case .defineCircuitBreaker: .serviceValue("define-circuit-breaker", 2...2, "name options")
+        case .getRoute: .serviceValue("GET", 2...2, "path handler")
+        case .postRoute: .serviceValue("POST", 2...2, "path handler")
+        case .putRoute: .serviceValue("PUT", 2...2, "path handler")
+        case .patchRoute: .serviceValue("PATCH", 2...2, "path handler")
+        case .deleteRoute: .serviceValue("DELETE", 2...2, "path handler")
+        case .staticRoute: .serviceValue("static", 2...2, "path directory")
+        case .requestQuery: .serviceValue("query", 1...3, "request [name] [default]")
+        case .requestHeader: .serviceValue("header", 2...3, "request name [default]")
+        case .requestBody: .serviceValue("body", 1...1, "request")
+        case .response: .serviceValue("response", 1...3, "status [body] [options]").accepting(options: ["headers"])
+        case .responseStatus: .serviceValue("response-status", 2...2, "request value")
+        case .withHeaders: .serviceValue("with-headers", 2...2, "value headers")
+        case .events: .serviceValue("events", 1...1, "function")
+        case .sendEvent: Row("send-event", 1...2, "value [name]", .services, .writes, .anywhere, .never)
+        case .rateLimit:
+            Row("rate-limit", 2...3, "[options]", .services, .writes, .anywhere, .never)
+                .accepting(options: ["count", "per", "by"])
+        case .requireToken: Row("require-token", 2...2, "[token]", .services, .reads, .anywhere, .never)
+        case .logRequests: Row("log-requests", 2...2, "", .services, .writes, .anywhere, .never)
+        case .cors:
+            Row("cors", 2...2, "[options]", .services, .writes, .anywhere, .never)
+                .accepting(options: ["origins", "credentials", "expose"])
+        case .discoverService: .serviceCall("discover-service", 1...1, "name", .reads)
+        case .serviceInstances: .serviceCall("service-instances", 1...1, "service", .reads)
+        case .remoteCall: .serviceCall("remote-call", 1..., "service operation argument…", [.writes, .serializes])
+        case .healthStatus: .serviceCall("health-status", 1...1, "check", .reads)
+        case .withCircuitBreaker: .serviceCall("with-circuit-breaker", 1...2, "breaker body…", .writes)
+        case .circuitState: .serviceCall("circuit-state", 1...1, "breaker", .reads)
 
         // Transactional store
         case .putEntry:
@@ -296,9 +330,9 @@ extension Builtin {
                 .accepting(options: ["wait"])
         case .finishItem: Row("done!", 2...2, "queue item", .store(.queue), .writes, .transactional, .host)
         case .withLock: Row("with-lock", 2..., "lock body…", .store(.lock), .writes, .topLevel, .handler)
-        case .scanMap: Row("scan-map", 1...2, "map [prefix]", .store(.map), .reads, .topLevel, .host)
+        case .scanMap: Row("scan-map", 1...2, "map [prefix]", .store(.map), .reads, .topLevelOrTask, .host)
         case .watchMap:
-            Row("watch-map", 2...2, "map function", .store(.map), [.writes, .callback], .topLevel, .handler)
+            Row("watch-map", 2...2, "map function", .store(.map), [.writes, .callback], .topLevelOrTask, .handler)
         case .transaction:
             Row("distributed-transaction", 1...2, "[options] function", .transaction, .writes, .transactional, .handler)
         }

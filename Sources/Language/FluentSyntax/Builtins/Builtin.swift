@@ -181,6 +181,34 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case isPermanentFailure
     case scanMap
     case watchMap
+    case defineService
+    case defineHealthCheck
+    case defineCircuitBreaker
+    case consume
+    case getRoute
+    case postRoute
+    case putRoute
+    case patchRoute
+    case deleteRoute
+    case staticRoute
+    case requestQuery
+    case requestHeader
+    case requestBody
+    case response
+    case responseStatus
+    case withHeaders
+    case events
+    case sendEvent
+    case rateLimit
+    case requireToken
+    case logRequests
+    case cors
+    case discoverService
+    case serviceInstances
+    case remoteCall
+    case healthStatus
+    case withCircuitBreaker
+    case circuitState
 }
 
 extension Builtin {

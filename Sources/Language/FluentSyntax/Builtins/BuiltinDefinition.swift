@@ -15,6 +15,8 @@ package struct BuiltinDefinition: Sendable {
         case jobs
         case cluster
         case actors
+        /// Services, their requests and calls, health checks and circuit breakers.
+        case services
         /// The transactional store. The first argument has the given form.
         case store(DataForm)
         /// The compiler turns the call into instructions that open and commit a transaction.
@@ -47,6 +49,8 @@ package struct BuiltinDefinition: Sendable {
         package static let startsActors = Effects(rawValue: 1 << 7)
         /// A program that contains the call has state in the transactional store.
         package static let persists = Effects(rawValue: 1 << 8)
+        /// The call only records a definition, which takes effect when the program's actors start.
+        package static let defines = Effects(rawValue: 1 << 12)
     }
 
     /// Where a program may call the builtin.
@@ -57,7 +61,9 @@ package struct BuiltinDefinition: Sendable {
         /// In one kind of function of a job, an actor or an invariant.
         case only(LimitedPlace)
         case topLevel
-        /// At the top level and in transient actors, which are the two places that can wait.
+        /// At the top level and in tasks: request handlers, operations, health checks and consumers.
+        case topLevelOrTask
+        /// At the top level, in tasks and in transient actors, which are the places that can wait.
         case blocking
         /// At the top level and in actors, but not in a transaction, which may be retried.
         case topLevelOrActor
@@ -115,6 +121,27 @@ package struct BuiltinDefinition: Sendable {
     /// Defines a function of its arguments alone: it has no effects, works anywhere and is never journaled.
     static func pure(_ names: String, _ argumentCount: some RangeExpression<Int>, _ argumentNames: String) -> Self {
         Self(names, argumentCount, argumentNames, .pure, [], .anywhere, .never)
+    }
+
+    /// Defines a builtin that records code which runs as tasks; it receives a name and the options.
+    static func definition(_ name: String, _ argumentNames: String) -> Self {
+        let effects: Effects = [.writes, .callback, .plannable, .persists, .defines]
+        return Self(name, 2...2, argumentNames, .services, effects, .topLevel, .never)
+    }
+
+    /// Defines a function that builds or reads a route, a request or a response.
+    static func serviceValue(_ name: String, _ count: some RangeExpression<Int>, _ argumentNames: String) -> Self {
+        Self(name, count, argumentNames, .services, .plannable, .outsideJobs, .never)
+    }
+
+    /// Defines a call that depends on the running services and may wait.
+    static func serviceCall(
+        _ name: String,
+        _ count: some RangeExpression<Int>,
+        _ argumentNames: String,
+        _ effects: Effects
+    ) -> Self {
+        Self(name, count, argumentNames, .services, [effects, .startsActors, .external], .blocking, .host)
     }
 
     /// Adds the keyword options that may follow the arguments.

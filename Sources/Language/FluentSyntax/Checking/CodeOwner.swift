@@ -19,6 +19,8 @@ enum CodeOwner: Hashable {
     case actor
     /// The same for an actor that isn't durable, and so may wait.
     case transientActor
+    /// Inside a request handler, a middleware, an operation, a health check or a consumer.
+    case task
     /// Inside what an actor's state is made with, where only the value counts.
     case actorState
     /// Inside what a supervisor does when an actor fails.
@@ -33,7 +35,7 @@ enum CodeOwner: Hashable {
     var isJob: Bool {
         switch self {
         case .batchMap, .job, .streamMap, .windowReduce, .combiner, .valued, .stateful: true
-        case .program, .function, .result, .actor, .transientActor, .actorState, .supervisor, .invariant: false
+        case .program, .function, .result, .actor, .transientActor, .actorState, .task, .supervisor, .invariant: false
         }
     }
 
@@ -43,7 +45,7 @@ enum CodeOwner: Hashable {
     var mayEmit: Bool {
         switch self {
         case .batchMap, .job, .streamMap, .windowReduce, .function, .result, .stateful: true
-        case .program, .combiner, .valued, .actor, .transientActor, .actorState, .supervisor, .invariant: false
+        case .program, .combiner, .valued, .actor, .transientActor, .actorState, .task, .supervisor, .invariant: false
         }
     }
 
@@ -55,7 +57,7 @@ enum CodeOwner: Hashable {
         case .stateful, .function, .result: true
         case .program, .batchMap, .job, .streamMap, .windowReduce, .combiner, .valued, .actor, .transientActor,
             .actorState,
-            .supervisor, .invariant:
+            .task, .supervisor, .invariant:
             false
         }
     }
@@ -64,7 +66,7 @@ enum CodeOwner: Hashable {
         switch self {
         case .windowReduce, .function, .result: true
         case .program, .batchMap, .job, .streamMap, .combiner, .valued, .stateful, .actor, .transientActor, .actorState,
-            .supervisor, .invariant:
+            .task, .supervisor, .invariant:
             false
         }
     }
@@ -74,7 +76,7 @@ enum CodeOwner: Hashable {
         switch self {
         case .streamMap, .valued, .function, .result: true
         case .program, .batchMap, .job, .windowReduce, .combiner, .stateful, .actor, .transientActor, .actorState,
-            .supervisor,
+            .task, .supervisor,
             .invariant:
             false
         }
@@ -94,7 +96,7 @@ enum CodeOwner: Hashable {
         switch self {
         case .actor, .transientActor, .function, .result: true
         case .program, .batchMap, .job, .streamMap, .windowReduce, .combiner, .valued, .stateful, .actorState,
-            .supervisor, .invariant:
+            .task, .supervisor, .invariant:
             false
         }
     }
@@ -105,7 +107,7 @@ enum CodeOwner: Hashable {
         case .invariant, .function, .result: true
         case .program, .batchMap, .job, .streamMap, .windowReduce, .combiner, .valued, .stateful, .actor,
             .transientActor, .actorState,
-            .supervisor:
+            .task, .supervisor:
             false
         }
     }

@@ -9,6 +9,14 @@ enum DefiningForm: String, CaseIterable {
     case distributedActor = "define-distributed-actor"
     case invariant = "define-invariant"
     case supervisor = "define-supervisor"
+    case service = "define-service"
+    case healthCheck = "define-health-check"
+    case circuitBreaker = "define-circuit-breaker"
+
+    /// Whether programs cannot bind its name.
+    ///
+    /// Only the forms of the last release are reserved, because released programs may bind the other names.
+    var isReserved: Bool { ![.service, .healthCheck, .circuitBreaker].contains(self) }
 
     /// One row of the table of defining forms.
     struct Definition {
@@ -59,7 +67,24 @@ enum DefiningForm: String, CaseIterable {
                 declare: { $0.collect(supervisor: $1) },
                 lower: { $0.lowerSupervisor($1, range: $2) }
             )
+        case .service:
+            self.value(":port 8080 :endpoints [(GET \"/path\" handler)…] :operations {:name function…}") {
+                $0.lowerService($1, range: $2)
+            }
+        case .healthCheck:
+            self.value(":interval 5000 :timeout 1000 (lambda () condition)") { $0.lowerHealthCheck($1, range: $2) }
+        case .circuitBreaker:
+            self.value(":failure-threshold 5 :success-threshold 2 :timeout 30000 :half-open-after 60000") {
+                $0.lowerCircuitBreaker($1, range: $2)
+            }
         }
+    }
+
+    private func value(
+        _ operands: String,
+        lower: @escaping (inout Lowering, [SyntaxNode], SourceRange) -> Expression
+    ) -> Definition {
+        Definition(operands: operands, role: .value, declare: nil, lower: lower)
     }
 
     private func job(_ kind: JobForm.Kind, _ operands: String) -> Definition {

@@ -90,6 +90,9 @@ struct FunctionUseCheck {
         case .lambda(let lambda): self.visitLambda(lambda, owner, tail: tail)
         case .builtin(.distributedActor, let arguments): self.visitActor(arguments)
         case .builtin(.invariant, let arguments): self.visitInvariant(arguments[1])
+        case .builtin(let builtin, let arguments) where builtin.effects.contains(.defines):
+            self.visitLimited(builtin, owner, at: expression.range)
+            self.visitTaskDefinition(arguments[1], owner)
         case .builtin(let builtin, let arguments): self.visitCall(of: builtin, arguments, owner, at: expression.range)
         case .call(let function, let arguments):
             self.visit(function, owner)
@@ -155,7 +158,7 @@ struct FunctionUseCheck {
         defer { self.isInTransaction = wasInTransaction }
         for (index, argument) in arguments.enumerated() {
             self.isInTransaction = wasInTransaction || index == builtin.repeatedArgument
-            self.visit(argument, owner)
+            self.visit(argument, builtin.isRoute && index == 1 ? .task : owner)
         }
         if builtin.effects.contains(.serializes) { self.checkEmitted(arguments, by: builtin) }
     }
@@ -176,7 +179,8 @@ struct FunctionUseCheck {
         case .anywhere: break
         case .emitter: self.emissions.append(site)
         case .only(let place): self.limited[place, default: []].append(site)
-        case .topLevel, .blocking, .topLevelOrActor, .transactional, .outsideJobs: self.hosts.append(site)
+        case .topLevel, .topLevelOrTask, .blocking, .topLevelOrActor, .transactional, .outsideJobs:
+            self.hosts.append(site)
         }
     }
 
@@ -199,6 +203,17 @@ struct FunctionUseCheck {
             }
             self.visit(lambda.body, owner)
             if owner == .actorState { self.checkEmitted([lambda.body], by: .distributedActor) }
+        }
+    }
+
+    /// The functions of a service, a health check or a consumer run as tasks, and its other options at the top level.
+    private mutating func visitTaskDefinition(_ options: Expression, _ owner: CodeOwner) {
+        guard case .let(let bindings, _) = options.kind, case .map(let entries)? = bindings.first?.value.kind else {
+            return
+        }
+        for entry in entries {
+            let option = entry.key.constant?.optionText.flatMap(ServiceOption.init)
+            self.visit(entry.value, [.middleware, .operations, .function].contains(option) ? .task : owner)
         }
     }
 
@@ -269,6 +284,7 @@ struct FunctionUseCheck {
                 case .actor, .transientActor, .actorState: "an actor"
                 case .supervisor: "a supervisor"
                 case .invariant: "an invariant"
+                case .task: "a service"
                 default: "the top level"
                 }
             self.diagnostics.error(
@@ -366,6 +382,10 @@ struct FunctionUseCheck {
         let lasting = others.filter { $0.builtin.context != .blocking }
         self.checkHosts(lasting, in: "an actor", "not-in-actor", advice: \.adviceInActor) { owner, _ in
             owner == .transientActor
+        }
+        let topLevel = self.hosts.filter { $0.builtin.context == .topLevel }
+        self.checkHosts(topLevel, in: "a service", "not-in-service", advice: \.adviceInTask) { owner, _ in
+            owner == .task
         }
         let effects = self.hosts.filter { $0.builtin.context != .outsideJobs }
         let place = "what makes the state of an actor"

@@ -6,7 +6,7 @@ struct GlobalTable {
         case value
         case job
         case actor
-        /// Defined by a form that this build doesn't have.
+        /// Defined by an unknown form, which has been reported.
         case unavailable
     }
 
@@ -21,19 +21,25 @@ struct GlobalTable {
     /// The second and later definitions of one name.
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
+    private(set) var healthChecks: Set<String> = []
 
     init(_ forms: [SyntaxNode]) {
-        for form in forms { self.collect(form) }
+        // A program's own definition of a form's name wins, even if it follows the first use.
+        let bound = Set(forms.lazy.compactMap(\.nameBoundByDefine))
+        for form in forms { self.collect(form, bound: bound) }
     }
 
     subscript(name: String) -> Global? { self.globals[name] }
 
-    private mutating func collect(_ form: SyntaxNode) {
+    private mutating func collect(_ form: SyntaxNode, bound: Set<String>) {
         guard case .list(let items) = form.kind, items.count >= 2 else { return }
         guard let head = items[0].symbol else { return }
-        if let definition = DefiningForm(rawValue: head)?.definition {
+        if let defining = DefiningForm(rawValue: head) {
+            guard defining.isReserved || !bound.contains(head) else { return }
+            let definition = defining.definition
             self.add(items[1], definition.role)
             definition.declare?(&self.actors, items)
+            if defining == .healthCheck, let name = items[1].symbol { self.healthChecks.insert(name) }
         } else if head == SpecialForm.define.rawValue {
             self.collectDefine(items)
         } else if head.hasPrefix("define-") {
@@ -67,6 +73,13 @@ struct GlobalTable {
 }
 
 extension SyntaxNode {
+    fileprivate var nameBoundByDefine: String? {
+        guard case .list(let items) = self.kind, items.count >= 2, items[0].symbol == SpecialForm.define.rawValue else {
+            return nil
+        }
+        return items[1].symbol ?? items[1].headSymbol
+    }
+
     var symbol: String? {
         if case .symbol(let name) = self.kind { name } else { nil }
     }

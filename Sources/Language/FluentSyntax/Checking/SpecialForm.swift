@@ -24,7 +24,7 @@ enum SpecialForm: String, CaseIterable {
 
     /// Whether a name belongs to a special form or a defining form.
     static func isForm(_ name: String) -> Bool {
-        SpecialForm(rawValue: name) != nil || DefiningForm(rawValue: name) != nil
+        SpecialForm(rawValue: name) != nil || DefiningForm(rawValue: name)?.isReserved == true
     }
 
     /// The usage of the special form or defining form with this name.

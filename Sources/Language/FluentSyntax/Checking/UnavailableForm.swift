@@ -22,9 +22,6 @@ enum UnavailableForm {
         // Replicated data.
         "distributed-set", "distributed-counter", "delete!", "peek!", "increment!", "decrement!", "add!", "get-value",
         "lock!", "unlock!",
-        // Fault tolerance.
-        "define-health-check", "define-circuit-breaker", "with-circuit-breaker", "remote-call",
-        // Services.
-        "define-service", "discover-service", "discover-services", "GET", "POST", "PUT", "PATCH", "DELETE",
+        "discover-services",
     ]
 }

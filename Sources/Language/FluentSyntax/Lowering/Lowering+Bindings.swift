@@ -117,7 +117,9 @@ extension Lowering {
         }
         guard self.canBind(name, at: node.range) else { return nil }
         // Programs without actors may call what they like `stop` or `self`.
-        if let builtin = Builtin(name: name), builtin.handler != .actors || !self.globals.actors.isEmpty {
+        if let builtin = Builtin(name: name), !builtin.isAddedAfterRelease,
+            builtin.handler != .actors || !self.globals.actors.isEmpty
+        {
             self.diagnostics.warning(
                 "shadowed-builtin",
                 "this definition hides the builtin \(name) in the whole file",

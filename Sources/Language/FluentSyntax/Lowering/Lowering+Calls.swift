@@ -58,6 +58,12 @@ extension Lowering {
         case .spawnActor: return self.lowerSpawn(items, range: range)
         case .transaction: return self.lowerTransaction(items, range: range)
         case .withLock: return self.lowerWithLock(items, range: range)
+        case .withCircuitBreaker: return self.lowerWithCircuitBreaker(items, range: range)
+        case .consume: return self.lowerConsume(items, range: range)
+        case .response where items.count == 2: return self.lowerResponseWithoutBody(items[1], range: range)
+        case .getRoute, .postRoute, .putRoute, .patchRoute, .deleteRoute, .staticRoute:
+            if items.count == 3 { return self.lowerRoute(builtin, path: items[1], target: items[2], range: range) }
+        case _ where builtin.isMiddleware: return self.lowerMiddleware(builtin, items.dropFirst(), range: range)
         default: break
         }
         if !builtin.optionNames.isEmpty { return self.lowerCallWithOptions(builtin, items, range: range) }

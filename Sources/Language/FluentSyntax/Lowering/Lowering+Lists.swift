@@ -28,7 +28,7 @@ extension Lowering {
             return isState ? self.lowerName(word, range: range) : self.lowerCall(items, range: range)
         }
         if let form = SpecialForm(rawValue: word) { return self.lowerForm(form, items, range: range, name: name) }
-        if let form = DefiningForm(rawValue: word) {
+        if let form = self.definingForm(word) {
             _ = self.refuseInnerDefinition(items)
             return form.definition.lower(&self, items, range)
         }

@@ -35,7 +35,8 @@ extension Lowering {
             return self.fail("not-a-value", message, help: "write \(form.usage)", at: range)
         }
         if let builtin = Builtin(name: name) {
-            guard !builtin.repeatsCode, builtin != .withLock else {
+            if builtin.isMiddleware { return self.lowerMiddleware(builtin, [], range: range) }
+            guard !builtin.repeatsCode, ![.withLock, .withCircuitBreaker, .consume].contains(builtin) else {
                 let message = "\(name) works where it is called, and can't be handed on"
                 return self.fail("not-a-value", message, help: "write \(builtin.usage)", at: range)
             }

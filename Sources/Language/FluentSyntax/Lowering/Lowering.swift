@@ -53,8 +53,13 @@ struct Lowering {
     private mutating func lowerTopLevel(_ form: SyntaxNode) -> Expression {
         guard case .list(let items) = form.kind, let head = items.first?.symbol else { return self.lower(form) }
         if SpecialForm(rawValue: head) == .define { return self.lowerDefine(items, range: form.range) }
-        guard let defining = DefiningForm(rawValue: head) else { return self.lower(form) }
+        guard let defining = self.definingForm(head) else { return self.lower(form) }
         return defining.definition.lower(&self, items, form.range)
+    }
+
+    /// The defining form with this name, unless the program defines the name itself.
+    func definingForm(_ name: String) -> DefiningForm? {
+        DefiningForm(rawValue: name).flatMap { $0.isReserved || self.globals[name] == nil ? $0 : nil }
     }
 
     /// Lowers a form; a function among them is called `name` in messages.

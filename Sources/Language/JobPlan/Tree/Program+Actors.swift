@@ -3,6 +3,8 @@ package import FluentSyntax
 extension Program {
     package var joinsCluster: Bool { self.forms.contains { $0.containsAny { $0.builtin == .clusterJoin } } }
 
+    package var definesServices: Bool { self.forms.contains { $0.containsAny { $0.builtin == .defineService } } }
+
     /// For each form whether the actors above it must run by then.
     ///
     /// They begin as late as they can: with all that is defined until then, and in the cluster that was joined.
@@ -11,7 +13,7 @@ extension Program {
         var hasReachingFunction = false
         return self.forms.map { form in
             guard case .define(_, let value) = form.kind else { return form.builtin != .clusterJoin }
-            guard value.builtin != .distributedActor, value.builtin != .invariant else { return false }
+            guard value.builtin?.effects.contains(.defines) != true else { return false }
             let reaches = value.containsAny { $0.builtin?.effects.contains(.startsActors) == true }
             defer { hasReachingFunction = hasReachingFunction || reaches }
             let usesGlobals = value.containsAny { if case .global = $0.kind { true } else { false } }
