@@ -11,6 +11,8 @@ package struct SystemMonotonicClock: MonotonicClock {
     }
 
     /// The same, for those who ask thousands of times a second.
+    package var milliseconds: Int64 { self.nanoseconds / 1_000_000 }
+
     package var nanoseconds: Int64 {
         let time = readClock(CLOCK_MONOTONIC)
         return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)

@@ -23,7 +23,7 @@ extension ActorHost {
     }
 
     /// Those of the program come first, then those that this message has named.
-    private func dataReference(_ value: Value) -> DataReference? {
+    func dataReference(_ value: Value) -> DataReference? {
         guard value.dataForm != nil else { return nil }
         let known = self.actors.program.references
         let place = Int(value.bits)

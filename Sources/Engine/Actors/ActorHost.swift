@@ -85,6 +85,8 @@ struct ActorHost: ~Copyable, MachineHost {
             let (name, fallback) = unsafe (arguments[0], arguments.count == 2 ? arguments[1] : nil)
             let parameters = self.actors.parameters
             return try HostFunctions.parameter(name, default: fallback, among: parameters, at: range, in: &arena)
+        case _ where builtin.isServiceValue:
+            return try unsafe ServiceValues.perform(builtin, arguments, at: range, in: &arena)
         case _ where builtin.isStoreOperation:
             return try self.performOnData(builtin, unsafe Array(arguments), at: range, in: &arena)
         default: return try unsafe self.act(builtin, arguments, at: range, in: &arena)

@@ -136,13 +136,4 @@ extension Value {
     /// Of a text.
     @inline(__always)
     func isCalled(_ name: StaticString) -> Bool { Bytes.areEqual(self.text, Value(.keyword, lasting: name).text) }
-
-    /// What a map has at a keyword or string.
-    func entry(_ name: StaticString) -> Value? {
-        for index in 0..<self.count {
-            let key = self.pairs[2 * index]
-            if key.isTextKey, key.isCalled(name) { return self.pairs[2 * index + 1] }
-        }
-        return nil
-    }
 }

@@ -17,6 +17,14 @@ package struct ActorType: Hashable, Sendable {
 
     /// Who decides what comes of its failures, where the type says it.
     package var supervisor: String?
+
+    static let task = ActorType(
+        name: CompiledTasks.typeName,
+        placement: .anywhere,
+        isDurable: false,
+        isExported: false,
+        version: 1
+    )
 }
 
 /// A `define-distributed-actor` or `define-supervisor`, evaluated; or the functions that messages may name.
@@ -28,6 +36,9 @@ package struct ActorDefinition: Sendable {
 
         /// `onFailure` takes an actor and an error; nil: all are restarted.
         case supervisor(ActorSupervisor, onFailure: Constant?)
+
+        /// A service, a health check or a consumer; the closure has captured its options.
+        case tasks(Builtin, Closure)
 
         /// They are among the values.
         case functions
@@ -62,6 +73,11 @@ package struct ActorDefinition: Sendable {
         self.range = range
         if name == Self.functionsName {
             self.role = .functions
+            return
+        }
+        for builtin in [Builtin.defineService, .defineHealthCheck, .consume] {
+            guard case .function(let closure)? = values[ServiceOption.closureKey(of: builtin)] else { continue }
+            self.role = .tasks(builtin, closure)
             return
         }
         if let supervisor = ActorSupervisor(name: name, values: values) {

@@ -17,6 +17,11 @@ package final class CompiledActors: Sendable {
     let functions: [ActorFunctions]
     let conditions: [FunctionIndex]
 
+    package let tasks: CompiledTasks
+
+    /// The index in ``types`` under which tasks receive replies; nil if the program has no tasks.
+    package let taskType: Int?
+
     /// What `param` answers.
     let parameters: [String: String]
 
@@ -35,6 +40,7 @@ package final class CompiledActors: Sendable {
         var functions: [ActorFunctions] = []
         var supervisors: [ActorSupervisor] = []
         var judges: [FunctionIndex?] = []
+        var tasks = CompiledTasks()
         for definition in definitions {
             if case .functions = definition.role { try compiler.add(named: definition.values) }
         }
@@ -56,6 +62,14 @@ package final class CompiledActors: Sendable {
             case .supervisor(let supervisor, let onFailure):
                 supervisors.append(supervisor)
                 judges.append(try onFailure.map { function throws(CompilationError) in try add(function, 2) })
+            case .tasks(let builtin, let closure):
+                if tasks.entries.isEmpty {
+                    // Lanes never call these functions, because no actor of this type is ever started.
+                    let (initial, receive) = (try add(.builtin(.list), 0), try add(.builtin(.list), 2))
+                    types.append(.task)
+                    functions.append(ActorFunctions(initial: initial, receive: receive, upgrade: nil))
+                }
+                try tasks.add(builtin, called: definition.name, closure, to: &compiler)
             case .functions: continue
             }
         }
@@ -64,6 +78,8 @@ package final class CompiledActors: Sendable {
         }
         self.invariants = invariants.map(\.name)
         self.types = types
+        self.tasks = tasks
+        self.taskType = types.firstIndex(of: .task)
         self.supervisors = supervisors
         self.judges = judges
         self.functions = functions

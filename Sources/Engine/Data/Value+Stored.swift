@@ -70,6 +70,8 @@ extension Value {
 }
 
 extension ValueCodec {
+    package static let encodingOfTrue = [Mark.true]
+
     /// Of a text, as a value and as a key.
     package static func encoding(ofText text: String) -> [UInt8] { [Mark.string] + Array(text.utf8) }
 }

@@ -5,7 +5,7 @@ extension ActorLane {
     /// What a letter counts for in a round, whatever its clause does.
     static var letterSteps: Int { 32 }
 
-    private static var sparesLimit: Int { 16 }
+    static var sparesLimit: Int { 64 }
 
     /// Gives a message to an actor that is there, whether it is held or not.
     ///
@@ -82,6 +82,7 @@ extension ActorLane {
 
     private mutating func failure(_ error: EvaluationError) -> ClauseOutcome {
         (self.machine.host.news, self.machine.host.base.work) = (nil, nil)
+        self.machine.host.caller.abandon(on: self.machine.host.environment, because: error.code.message)
         return .failed(error, value: self.machine.encoding(of: error))
     }
 

@@ -103,11 +103,14 @@ package struct ActorLane: ~Copyable {
     /// Where clauses read exact data from now on.
     package mutating func read(from source: any DataSource) { self.machine.host.source = source }
 
+    package mutating func use(_ environment: (any ServiceEnvironment)?) { self.machine.host.environment = environment }
+
     /// Goes on with another machine, which gets what is the lane's.
     mutating func exchangeMachine(with clause: WaitingClause) {
         clause.machine.workspace.isCancelled = self.machine.workspace.isCancelled
         clause.machine.host.world = self.machine.host.world
         clause.machine.host.source = self.machine.host.source
+        clause.machine.host.environment = self.machine.host.environment
         clause.machine.host.random = self.machine.host.random
         clause.machine.host.lastQuestion = self.machine.host.lastQuestion
         clause.machine.host.base.nodes = self.homes.nodes

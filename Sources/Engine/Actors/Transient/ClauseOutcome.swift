@@ -35,6 +35,10 @@ package enum ClauseWait {
 
     /// What it has done with exact data is to be committed.
     case commit(DataWork)
+    case external(ExternalCall)
+
+    /// A task in a brief round needs a thread that may block.
+    case thread
 }
 
 /// What a clause has waited for.
@@ -46,6 +50,7 @@ package enum ClauseNews: Sendable {
     /// Others have changed what it read.
     case conflict
     case failure(String)
+    case outcome(CallOutcome)
 }
 
 /// A clause in the middle of its work, with a machine of its own.

@@ -90,7 +90,7 @@ extension TransientHost {
         guard let news = self.news.take() else { return nil }
         let tryCount = exchange(&self.transaction.tryCount, with: 0) + 1
         switch news {
-        case .committed, .answer: return true
+        case .committed, .answer, .outcome: return true
         case .failure(let reason): throw EvaluationError(.host(message: reason), at: range)
         case .conflict:
             guard tryCount < TransactionProgress.triesLimit else {

@@ -93,6 +93,7 @@ extension TransientHost {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         try self.checkLoad(at: range)
+        self.addressTask()
         self.lastQuestion += 1
         let (number, start) = (self.lastQuestion, self.letters.rows.count)
         let fields = ActorReference.Fields(unsafe arguments[0])
@@ -144,6 +145,7 @@ extension TransientHost {
             guard reply.elements[0].isCalled("failed"), reply.elements[2].isText else { return reply.elements[2] }
             throw EvaluationError(.host(message: reply.elements[2].text.string), at: range)
         case .failure(let reason): throw EvaluationError(.host(message: reason), at: range)
+        case .outcome(let outcome): return try self.caller.value(of: outcome, at: range, in: &arena)
         case .committed, .conflict, nil: break
         }
         guard let asked = ActorQuestion(question), asked.client == Self.client,

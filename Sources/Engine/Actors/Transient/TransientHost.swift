@@ -47,6 +47,15 @@ struct TransientHost: ~Copyable, MachineHost {
     var news: ClauseNews?
     var transaction = TransactionProgress()
 
+    /// Nil in a simulation.
+    var environment: (any ServiceEnvironment)?
+    var caller = ServiceCaller()
+
+    /// Nil while the clause of an actor runs.
+    var task: TaskContext?
+    private var taskHome: (node: UInt32, lane: Int, laneCount: Int) = (0, 0, 1)
+    private var taskKey = ByteBuffer(capacity: 32)
+
     /// Buffers give back what a clause has needed beyond this.
     private static var keptBytes: Int { 64 << 10 }
 
@@ -70,6 +79,31 @@ struct TransientHost: ~Copyable, MachineHost {
         if !self.base.namedData.isEmpty { self.base.namedData = [] }
     }
 
+    /// The next call starts a task.
+    @inline(__always)
+    mutating func begin(_ request: TaskRequest, type: Int, home: (node: UInt32, lane: Int, laneCount: Int)) {
+        self.taskKey.removeAll()
+        self.begin(type, key: self.taskKey.bytes, state: .nil, isTraced: request.trace != nil)
+        self.taskHome = home
+        let method: String? = if case .http(let incoming) = request.input { incoming.method } else { nil }
+        self.task = TaskContext(
+            deadline: request.deadline,
+            isHTTP: method != nil,
+            isRead: method == "GET" || method == "HEAD"
+        )
+    }
+
+    /// Gives a task the key of a spawned actor that lives in its lane, so that replies are routed to it.
+    mutating func addressTask() {
+        guard self.key.count == 0, self.task != nil else { return }
+        repeat {
+            self.taskKey.removeAll()
+            self.taskKey.append(ValueCodec.Mark.string)
+            self.taskKey.append(utf8: "\(String(self.random.next(), radix: 36))@\(self.taskHome.node)")
+        } while ActorName(self.type, self.taskKey.bytes).lane(of: self.taskHome.laneCount) != self.taskHome.lane
+        self.key = self.taskKey.bytes
+    }
+
     /// Whether the clause has done nothing but to change its state, to write letters and to answer.
     @inline(__always)
     var isPlain: Bool { !self.hasUsedBase && !self.stops }
@@ -83,7 +117,11 @@ struct TransientHost: ~Copyable, MachineHost {
         return ClauseDeeds(step: step, rows: self.letters.rows.bytes.array, answers: exchange(&self.answers, with: []))
     }
 
-    var isSuspending: Bool { self.wait != nil }
+    mutating func isSuspending(after code: EvaluationError.Code) -> Bool {
+        // A builtin refuses a brief round before it has any effect. A clause is then restarted, but a task resumes.
+        if self.wait == nil, self.task != nil, self.world.isBrief, code == .cancelled { self.wait = .thread }
+        return self.wait != nil
+    }
 
     /// What makes the machine stop, so that it performs the same instruction again when there are ``news``.
     mutating func suspension(for wait: ClauseWait, at range: SourceRange) -> EvaluationError {
@@ -124,6 +162,20 @@ struct TransientHost: ~Copyable, MachineHost {
         case .await: return try self.answer(to: unsafe arguments[0], at: range, in: &arena)
         case .spawnActor: try self.checkLoad(at: range)
         case .sendAfter: try self.checkTimers(at: range)
+        case .param: return try unsafe self.base.perform(builtin, arguments, at: range, in: &arena)
+        case _ where builtin.isServiceValue:
+            return try unsafe ServiceValues.perform(builtin, arguments, at: range, in: &arena)
+        case _
+        where builtin.handler == .services || (builtin.handler == .cluster && builtin.context == .topLevelOrTask):
+            return try self.performCall(builtin, unsafe Array(arguments), at: range, in: &arena)
+        case .get, .contains, .keys, .scanMap, .watchMap:
+            guard self.task != nil, self.transaction.depth == 0, let map = self.base.dataReference(unsafe arguments[0]),
+                map.form == .map
+            else {
+                guard builtin.isStoreOperation else { break }
+                return try unsafe self.performOnData(builtin, arguments, at: range, in: &arena)
+            }
+            return try self.performRead(builtin, unsafe Array(arguments), on: map, at: range, in: &arena)
         case _ where builtin.isStoreOperation:
             return try unsafe self.performOnData(builtin, arguments, at: range, in: &arena)
         default: break
@@ -136,6 +188,7 @@ struct TransientHost: ~Copyable, MachineHost {
     mutating func useBase() {
         guard !self.hasUsedBase else { return }
         self.hasUsedBase = true
+        self.addressTask()
         let itself = TransientID(type: self.type, key: self.key.array).address(of: self.program, self.base.actors.types)
         let seed = UInt128(self.random.next()) << 64 | UInt128(self.random.next())
         let moment = ActorMoment(millisecondsSince1970: self.world.millisecondsSince1970, seed: seed)

@@ -2,7 +2,7 @@ package import FluentSyntax
 
 /// The parts of `param`, `println` and `uuid` that the top level of a program and actors have in common.
 package enum HostFunctions {
-    /// Returns the value of `(param name [default])`.
+    /// Returns the value of `(param name [default])` or `(param request name)`.
     package static func parameter(
         _ name: Value,
         default fallback: Value?,
@@ -10,6 +10,9 @@ package enum HostFunctions {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
+        if name.has(.map), let segment = fallback, let parameters = name.entry("params") {
+            return segment.isText ? parameters.entry(segment.text) ?? .nil : .nil
+        }
         guard name.isText else {
             throw EvaluationError(
                 .typeMismatch(operation: Builtin.param.name, expected: TypeName.string, found: name.typeName),

@@ -5,7 +5,8 @@ extension Machine where Host: ~Copyable {
     /// Performs a call instruction: afterwards `next` and `base` are those of what runs now.
     @inline(never)
     mutating func enter(_ i: Instruction, _ registers: Registers) throws(Code) {
-        try self.workspace.count(1)
+        self.workspace.countUnchecked()
+        if self.workspace.stepsLeft < 0 { try self.workspace.refillOrPreempt() }
         switch i.opcode {
         case .call:
             let entry = unsafe self.program.entries[Int(i.c)]

@@ -4,7 +4,7 @@ internal import FluentSyntax
 extension Machine where Host: ~Copyable {
     /// Continues at the innermost `try`, or fails for good.
     mutating func recover(from code: Code) throws(EvaluationError) {
-        guard !self.host.isSuspending else {
+        guard !self.host.isSuspending(after: code), !self.workspace.isPreempted else {
             let range = self.failingRange()
             unsafe self.next -= 1
             throw EvaluationError(code, at: range)
@@ -72,7 +72,9 @@ extension Machine where Host: ~Copyable {
 
     private mutating func caughtValue(_ code: Code) throws(Code) -> Value {
         if case .thrown = code { return self.thrown }
-        let map = try self.workspace.makeElements(4)
+        let retryAfter: Int64? = if case .call(let failure) = code { failure.retryAfterMilliseconds } else { nil }
+        let map = try self.workspace.makeElements(retryAfter == nil ? 4 : 6)
+        if let retryAfter { (map[4], map[5]) = (try self.makeKeyword("retry-after"), Value(retryAfter)) }
         map[0] = try self.makeKeyword("error")
         map[1] = try self.workspace.makeString(code.name)
         map[2] = try self.makeKeyword("message")
@@ -108,7 +110,7 @@ extension EvaluationError.Code {
         switch self {
         case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled: false
         case .typeMismatch, .integerOverflow, .divisionByZero, .indexOutOfRange, .invalidArgument, .argumentCount,
-            .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host:
+            .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host, .call:
             true
         }
     }

@@ -63,7 +63,7 @@ extension Machine where Host: ~Copyable {
     /// What happens at the end of a loop's round, rarely.
     @inline(never)
     mutating func finishRound() throws(Code) {
-        if self.workspace.stepsLeft < 0 { try self.workspace.refill() }
+        if self.workspace.stepsLeft < 0 { try self.workspace.refillOrPreempt() }
         if self.workspace.arena.usedBytes > self.collectionThreshold { try self.collectGarbage() }
     }
 
@@ -125,7 +125,7 @@ private enum BuiltinRoute {
         case .pure: .workspace
         case .machine: .machine
         case .mapLookup: .hostForDistributedMap
-        case .output, .environment, .operator, .jobs, .cluster, .actors, .store, .transaction:
+        case .output, .environment, .operator, .jobs, .cluster, .actors, .services, .store, .transaction:
             builtin.effects.contains(.callback) ? .hostWithCallback : .host
         }
     }

@@ -11,7 +11,7 @@ package protocol MachineHost: ~Copyable {
     var pairCursor: PairCursorReference? { get }
 
     /// Whether the host's last failure only stops the machine: ``Machine/runToEnd()`` then performs that instruction again.
-    var isSuspending: Bool { get }
+    mutating func isSuspending(after code: EvaluationError.Code) -> Bool
 
     /// Takes one emitted pair.
     mutating func emit(key: Value, value: Value) throws(EvaluationError)
@@ -101,7 +101,7 @@ package struct PairCursorReference {
 extension MachineHost where Self: ~Copyable {
     package var pairCursor: PairCursorReference? { nil }
 
-    package var isSuspending: Bool { false }
+    package mutating func isSuspending(after code: EvaluationError.Code) -> Bool { false }
 
     // Most hosts hand out no streams.
     package mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value? { nil }

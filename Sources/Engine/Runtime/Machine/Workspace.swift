@@ -12,6 +12,10 @@ package struct Workspace: ~Copyable {
     package private(set) var stepsLeft = 0
     /// Steps of the record behind those.
     private var stepsBehind = 0
+    /// The function is preempted once no more than this many steps are left; 0 if it runs to its end.
+    private var preemptionMark = 0
+    /// Whether the last failure only stopped the machine at the end of a time slice.
+    var isPreempted = false
     /// Whether the work was called off: asked once a slice, so that a lambda that runs long needn't end by itself.
     var isCancelled: (@Sendable () -> Bool)?
     var scratch = ByteBuffer()
@@ -41,7 +45,7 @@ package struct Workspace: ~Copyable {
     var allStepsLeft: Int {
         get { self.stepsLeft &+ self.stepsBehind }
         set {
-            self.stepsLeft = min(newValue, Self.sliceSteps)
+            self.stepsLeft = min(newValue &- self.preemptionMark, Self.sliceSteps)
             self.stepsBehind = newValue &- self.stepsLeft
         }
     }
@@ -53,9 +57,29 @@ package struct Workspace: ~Copyable {
     /// Goes on with the next slice of steps.
     @inline(never)
     mutating func refill() throws(Code) {
-        if let isCancelled = self.isCancelled, isCancelled() { throw .cancelled }
+        // A function with a time slice returns to its scheduler soon anyway.
+        if self.preemptionMark == 0, let isCancelled = self.isCancelled, isCancelled() { throw .cancelled }
         let left = self.allStepsLeft
         guard left >= 0 else { throw self.stepLimit }
+        self.allStepsLeft = left
+    }
+
+    /// Refills, or stops the machine if the time slice is over.
+    ///
+    /// Only an instruction that has not changed anything yet may call it, because that instruction is executed again.
+    @inline(never)
+    mutating func refillOrPreempt() throws(Code) {
+        try self.refill()
+        guard self.stepsLeft < 0 else { return }
+        self.isPreempted = true
+        throw .cancelled
+    }
+
+    /// Preempts the running function at the first call or loop iteration after `steps` steps; nil turns that off.
+    @inline(__always)
+    mutating func setTimeSlice(steps: Int?) {
+        let left = self.allStepsLeft
+        self.preemptionMark = steps.map { max(0, left - $0) } ?? 0
         self.allStepsLeft = left
     }
 

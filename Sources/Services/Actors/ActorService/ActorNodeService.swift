@@ -46,6 +46,7 @@ package final class ActorNodeService: NodeService, DataFollower {
 
     private let node: ClusterNode
     private let data: ClusterDataLog
+    private let tasks: any TaskHosts
     private let compile: Compiler
     private let recorder: SpanRecorder
     private let output: @Sendable (ActorStep.Line, _ job: UInt64) -> Void
@@ -64,11 +65,13 @@ package final class ActorNodeService: NodeService, DataFollower {
         node: ClusterNode,
         data: ClusterDataLog,
         recorder: SpanRecorder,
+        tasks: any TaskHosts,
         compile: @escaping Compiler,
         output: @escaping @Sendable (ActorStep.Line, _ job: UInt64) -> Void
     ) throws(EnvironmentError) {
         self.node = node
         self.data = data
+        self.tasks = tasks
         self.compile = compile
         self.recorder = recorder
         self.output = output
@@ -188,6 +191,7 @@ package final class ActorNodeService: NodeService, DataFollower {
             let (actors, limits) = try self.compile(program)
             var surroundings = ActorSurroundings { [output = self.output, job = program.job] in output($0, job) }
             surroundings.recorder = self.recorder
+            surroundings.environment = self.tasks.hosting(ofJob: program.job, log: self.data)
             surroundings.directory = self.node.configuration.directory
             surroundings.isLate =
                 self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true
@@ -209,6 +213,7 @@ package final class ActorNodeService: NodeService, DataFollower {
                 system.close()
                 throw error
             }
+            system.deploy(from: program.sourceFile, job: program.job, revision: program.revision)
             return system
         } catch {
             self.node.note("can't run the actors of \(name) here: \(error); run the same weir on all nodes")

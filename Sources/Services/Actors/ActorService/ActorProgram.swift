@@ -30,6 +30,9 @@ package struct ActorProgram: Hashable, Sendable {
     private let definitions: [Definition]
     package private(set) var outlines: [ActorOutline]
 
+    /// The names of its services.
+    package private(set) var services: [String] = []
+
     package static let space = KeySpace.programs.rawValue
 
     /// `lambdas`: Those of the program.
@@ -42,6 +45,7 @@ package struct ActorProgram: Hashable, Sendable {
         limits: MachineLimits
     ) throws(MessageError) {
         self.outlines = ActorOutline.all(of: actors, limits: limits)
+        self.services = actors.tasks.services.map(\.name)
         self.sourceName = source.name
         self.source = source.bytes
         self.parameters = parameters
@@ -62,6 +66,11 @@ package struct ActorProgram: Hashable, Sendable {
     /// The first definition, that of all functions, has the place of the form that was next.
     private var progress: (Int, Int) { (self.definitions.count, self.definitions.first?.range.start ?? 0) }
 
+    /// Grows as the top level defines more.
+    package var revision: Int64 { Int64(self.progress.0) << 32 | Int64(self.progress.1) }
+
+    package var sourceFile: SourceFile { SourceFile(name: self.sourceName, bytes: self.source) }
+
     /// Where a cluster has the actors of a program; nil where its name is too long.
     package static func key(of program: String) -> DataKey? { DataKey(Self.space, program.utf8) }
 
@@ -70,8 +79,7 @@ package struct ActorProgram: Hashable, Sendable {
         checking connectors: any ConnectorChecking,
         timeZones: (Program, _ parameters: [String: String]) -> TimeZones
     ) throws -> (actors: CompiledActors, limits: MachineLimits) {
-        let source = SourceFile(name: self.sourceName, bytes: self.source)
-        guard let program = Frontend.check(source, connectors: connectors).program else {
+        guard let program = Frontend.check(self.sourceFile, connectors: connectors).program else {
             throw MessageError.invalid("the program", offset: 0)
         }
         let values = OptionValues(LambdaIndex(program))
@@ -108,6 +116,8 @@ package struct ActorProgram: Hashable, Sendable {
         writer.write(self.outlines) { outline, writer in outline.write(to: &writer) }
         writer.write(self.outlines) { outline, writer in writer.write(outline.isDurable) }
         writer.write(self.outlines) { outline, writer in writer.write(outline.placement?.rawValue ?? "") }
+        // Older versions reject further bytes, but they cannot run services either.
+        if !self.services.isEmpty { writer.write(self.services) { name, writer in writer.write(name) } }
         return writer.bytes
     }
 
@@ -139,6 +149,9 @@ package struct ActorProgram: Hashable, Sendable {
             for (place, name) in zip(self.outlines.indices, names) {
                 self.outlines[place].placement = ActorPlacement(rawValue: name)
             }
+        }
+        if reader.count > 0 {
+            self.services = try reader.readArray { reader throws(MessageError) in try reader.readText() }
         }
         try reader.end()
     }

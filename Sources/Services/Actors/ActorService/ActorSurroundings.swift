@@ -21,6 +21,9 @@ package struct ActorSurroundings: Sendable {
     /// Whether other nodes may have run the actors before this one: then some are about to come from there.
     package var isLate = false
 
+    /// Starts the program's tasks, and performs the external calls of clauses and tasks.
+    package var environment: (any TaskHosting)?
+
     package init(tell: @escaping @Sendable (ActorStep.Line) -> Void) { self.tell = tell }
 
     func record(_ span: TracedStep, took time: Duration) {

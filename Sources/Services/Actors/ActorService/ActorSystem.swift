@@ -5,6 +5,7 @@ package import DataCore
 package import DataService
 package import Engine
 package import Environment
+package import FluentSyntax
 internal import Platform
 internal import Synchronization
 internal import Telemetry
@@ -142,6 +143,24 @@ package final class ActorSystem: DataFollower {
         self.log.show(to: self)
     }
 
+    /// Starts the services, health checks and consumers among the actors that it uses.
+    package func deploy(from source: SourceFile, job: UInt64, revision: Int64) {
+        let (actors, transients) = self.state.withLock { ($0.actors, $0.transients) }
+        guard let actors else { return }
+        self.surroundings.environment?.deploy(
+            Deployment(
+                program: self.program,
+                job: job,
+                revision: revision,
+                actors: actors,
+                source: source,
+                system: transients,
+                recorder: self.surroundings.recorder,
+                output: self.surroundings.tell
+            )
+        )
+    }
+
     /// Begins no turn until it runs this version of the program: letters from now on may be meant for that.
     package func expect(version: UInt64) { self.state.withLock { $0.newestVersion = max($0.newestVersion, version) } }
 
@@ -149,6 +168,7 @@ package final class ActorSystem: DataFollower {
     package var transients: TransientSystem? { self.state.withLock { $0.transients } }
 
     package func close() {
+        self.surroundings.environment?.withdraw()
         self.log.remove(self)
         self.state.withLock { $0.isClosed = true }
         for wakeup in self.wakeups { wakeup.signal() }

@@ -66,6 +66,7 @@ package final class TransientSystem: Sendable {
             let own = ActorLane.Setting(program: program, number: number, laneCount: count, limits: setting.limits)
             return Lane(actors, own, seed: entropy.next(), log: log, board: board)
         }
+        for lane in self.lanes { lane.actors.withLock { $0.use(surroundings.environment) } }
         if surroundings.isLate { board.state.withLock { $0.schedule.add(.homes(.unknown)) } }
         self.writer = try JournalWriter(
             log,
@@ -94,6 +95,12 @@ package final class TransientSystem: Sendable {
         for wakeup in self.board.wakeups + [self.board.timer] { wakeup.signal() }
         // Waits for them.
         self.threads.withLock { $0 = nil }
+        for (number, lane) in self.lanes.enumerated() {
+            for effect in lane.actors.withLock({ $0.interruptTasks() }) { self.perform(effect, of: number) }
+        }
+        for task in self.board.state.withLock({ $0.schedule.takeNewTasks() }) {
+            task.origin.finish(TaskResult(.notStarted))
+        }
         self.writer.close()
     }
 
@@ -169,6 +176,28 @@ package final class TransientSystem: Sendable {
     /// The answer has come through the log.
     package func forget(_ question: ActorQuestion) { self.board.state.withLock { $0.answers.forget(question) } }
 
+    // MARK: Tasks
+
+    /// A task with more bytes to decode starts on a thread of the lanes.
+    private static let briefTaskBytes = 16 << 10
+
+    /// Starts a task, on the caller's thread if a lane is free; its origin receives the result.
+    package func start(_ task: TaskRequest) {
+        var isClosed = false
+        let add = { (state: inout LaneBoard.State) in
+            isClosed = state.isClosed
+            if !isClosed { state.schedule.add(task) }
+        }
+        if task.byteCount <= Self.briefTaskBytes { self.runBriefly(add) } else { self.summoning(add) }
+        if isClosed { task.origin.finish(TaskResult(.notStarted)) }
+    }
+
+    /// Wakes a thread even if another one is at work, because that one may be in a long clause.
+    private func summoning(_ add: (inout LaneBoard.State) -> Void) {
+        self.board.state.withLock { add(&$0) }
+        self.board.summon()
+    }
+
     // MARK: Rounds
 
     private func work(_ thread: Int) {
@@ -228,19 +257,24 @@ package final class TransientSystem: Sendable {
         let moment = TransientActors.Moment(now: self.now, version: taken.version, world)
         let lane = taken.round.lane
         let (effects, status) = self.lanes[lane].actors.withLock { actors in
-            (actors.step(taken.round.inputs, taken.round.batches, at: moment), actors.status)
+            (
+                actors.step(taken.round.inputs, taken.round.batches, events: taken.round.events, at: moment),
+                actors.status
+            )
         }
+        // The result of a task must not overtake the messages that the task has sent.
+        let sendsFirst = effects.contains(where: \.isForTasks) && !effects.allSatisfy(\.isForTasks)
+        var hasAnswers = sendsFirst && self.board.state.withLock { self.handOn(effects, &$0) }
         for effect in effects { self.perform(effect, of: lane) }
-        let (next, sleeper, isSooner, hasAnswers) = self.board.state.withLock { state in
-            var hasAnswers = false
-            for effect in effects { hasAnswers = self.handOn(effect, &state) || hasAnswers }
+        let (next, sleeper, isSooner) = self.board.state.withLock { state in
+            if !sendsFirst { hasAnswers = self.handOn(effects, &state) }
             state.schedule.end(lane, status)
             let next = mayGoOn ? self.take(isBrief: taken.isBrief, &state) : nil
             let isSooner = status.deadline.map { $0 < state.alarm } ?? false
             if isSooner { state.alarm = .min }
             // One thread does for all lanes as long as their rounds are short.
             let needsHelp = status.hasWork || (taken.isBrief && next == nil)
-            return (next, needsHelp ? state.takeSleeper() : nil, isSooner, hasAnswers)
+            return (next, needsHelp ? state.takeSleeper() : nil, isSooner)
         }
         if let sleeper { self.board.wakeups[sleeper].signal() }
         if isSooner { self.board.timer.signal() }
@@ -263,11 +297,21 @@ package final class TransientSystem: Sendable {
                 }
             }
             self.log.commit([request])
+        case .finish(let origin, let result): origin.finish(result)
+        case .call(let ticket, let call):
+            self.surroundings.environment?.start(call) { [weak self] outcome in
+                self?.runBriefly { $0.schedule.add(outcome, ticket: ticket, to: lane) }
+            }
         case .dueWill(let key):
             self.board.state.withLock { $0.wills.execute(key) }
             self.board.timer.signal()
         case .lane, .node, .write, .answer: break
         }
+    }
+
+    /// - Returns: Whether one of the effects is an answer for the own client.
+    private func handOn(_ effects: [TransientActors.Effect], _ state: inout LaneBoard.State) -> Bool {
+        effects.reduce(false) { self.handOn($1, &state) || $0 }
     }
 
     /// What keeps its order under the lock.
@@ -281,8 +325,17 @@ package final class TransientSystem: Sendable {
         case .answer(let question, let answer):
             if state.answers.add(answer, to: question) { return true }
             self.writer.enqueue(question.operations(giving: answer, in: self.program))
-        case .line, .span, .commit, .dueWill: break
+        case .line, .span, .commit, .dueWill, .call, .finish: break
         }
         return false
+    }
+}
+
+extension TransientActors.Effect {
+    fileprivate var isForTasks: Bool {
+        switch self {
+        case .call, .finish: true
+        default: false
+        }
     }
 }

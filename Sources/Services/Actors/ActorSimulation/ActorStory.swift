@@ -134,7 +134,7 @@ package struct ActorStory: Sendable {
         case .dequeue(let key): "takes what is first in \(StoryText.name(key))"
         case .lease(let key, let milliseconds, _, _):
             "leases what is first in \(StoryText.name(key)), for \(StoryText.text(milliseconds: milliseconds))"
-        case .expect, .renew: nil
+        case .expect, .renew, .renewLease: nil
         case .clear(let space, _): "removes all of \(space)"
         }
     }

@@ -140,7 +140,7 @@ extension SimulatedActors {
         case .line(let line):
             if self.transients?.actors.refusalCount != 0 { self.noteRefusal(among: [line]) }
             return self.story == nil ? [] : [ActorStory.text(of: line)]
-        case .lane, .node, .span, .dueWill: return []
+        case .lane, .node, .span, .dueWill, .call, .finish: return []
         }
     }
 

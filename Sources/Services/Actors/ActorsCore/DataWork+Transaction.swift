@@ -35,6 +35,10 @@ extension DataWork {
         }
     }
 
+    var transaction: DataTransaction {
+        DataTransaction(reads: self.transactionReads, operations: self.transactionChecks + self.transactionOperations)
+    }
+
     /// The other reads; they change nothing.
     package var transactionChecks: [DataTransaction.Operation] {
         self.reads.compactMap { read in

@@ -1,3 +1,4 @@
+internal import DequeModule
 package import Engine
 
 /// Decides which lane of a program has its next round, and keeps what comes for lanes meanwhile.
@@ -9,6 +10,7 @@ package struct LaneSchedule: Sendable {
         package let lane: Int
         package let inputs: [TransientActors.Input]
         package let batches: [[UInt8]]
+        package let events: [TaskEvent]
     }
 
     /// How a lane is doing behind a round.
@@ -25,6 +27,7 @@ package struct LaneSchedule: Sendable {
     private struct Lane {
         var inputs: [TransientActors.Input] = []
         var batches: [[UInt8]] = []
+        var events: [TaskEvent] = []
         var status = Status()
         var isTaken = false
 
@@ -32,10 +35,20 @@ package struct LaneSchedule: Sendable {
         var roundCount = 0
         var takenBatches: [[UInt8]] = []
 
-        var isFree: Bool { !self.isTaken && (self.status.hasWork || !self.batches.isEmpty || !self.inputs.isEmpty) }
+        var isFree: Bool {
+            !self.isTaken
+                && (self.status.hasWork || !self.batches.isEmpty || !self.inputs.isEmpty || !self.events.isEmpty)
+        }
     }
 
     private var lanes: [Lane]
+
+    /// Tasks that have not started; the next round of any lane takes them, so a long clause delays none.
+    private var newTasks = Deque<TaskRequest>()
+
+    /// Tasks wait until the lanes know on which nodes the actors live.
+    private var knowsHomes = false
+    private static let tasksPerRound = 32
 
     /// Where the search for a free lane begins, so that each gets its turn.
     private var next = 0
@@ -54,8 +67,13 @@ package struct LaneSchedule: Sendable {
     package init(laneCount: Int) { self.lanes = Array(repeating: Lane(), count: laneCount) }
 
     package var laneCount: Int { self.lanes.count }
-    package var hasFree: Bool { self.lanes.contains { $0.isFree } }
-    package var isIdle: Bool { self.takenCount == 0 && self.lanes.allSatisfy { $0.status.isIdle && !$0.isFree } }
+    package var hasFree: Bool {
+        self.lanes.contains { $0.isFree } || (self.hasNewTasks && self.takenCount < self.lanes.count)
+    }
+    private var hasNewTasks: Bool { self.knowsHomes && !self.newTasks.isEmpty }
+    package var isIdle: Bool {
+        self.takenCount == 0 && self.newTasks.isEmpty && self.lanes.allSatisfy { $0.status.isIdle && !$0.isFree }
+    }
     package var deadline: Int64? { self.lanes.lazy.compactMap(\.status.deadline).min() }
     package var messageCount: Int { self.lanes.reduce(0) { $0 + $1.status.messageCount } }
     package var refusalCount: Int { self.lanes.reduce(0) { $0 + $1.status.refusalCount } }
@@ -99,8 +117,18 @@ package struct LaneSchedule: Sendable {
 
     /// `lane`: Nil for all.
     package mutating func add(_ input: TransientActors.Input, to lane: Int? = nil) {
+        if case .homes(let homes) = input, homes != .unknown { self.knowsHomes = true }
         for place in self.lanes.indices where lane == nil || place == lane { self.lanes[place].inputs.append(input) }
     }
+
+    package mutating func add(_ task: TaskRequest) { self.newTasks.append(task) }
+
+    package mutating func add(_ outcome: CallOutcome, ticket: Int64, to lane: Int) {
+        self.lanes[lane].events.append(.completed(ticket: ticket, outcome))
+    }
+
+    /// Removes the tasks that have not started.
+    package mutating func takeNewTasks() -> [TaskRequest] { Array(exchange(&self.newTasks, with: [])) }
 
     /// Lanes get a round whose time has come.
     package mutating func pass(to now: Int64) {
@@ -113,7 +141,7 @@ package struct LaneSchedule: Sendable {
     package mutating func take(isBrief: Bool) -> Round? {
         for offset in self.lanes.indices {
             let lane = (self.next + offset) % self.lanes.count
-            guard self.lanes[lane].isFree else { continue }
+            guard self.lanes[lane].isFree || (self.hasNewTasks && !self.lanes[lane].isTaken) else { continue }
             guard !isBrief || (self.lanes[lane].inputs.isEmpty && !self.lanes[lane].status.hasWork) else { continue }
             let batches = exchange(&self.lanes[lane].batches, with: [])
             for batch in batches { self.lanes[lane].status.queuedBytes += batch.count }
@@ -121,7 +149,16 @@ package struct LaneSchedule: Sendable {
             self.lanes[lane].roundCount += 1
             (self.next, self.takenCount) = (lane + 1, self.takenCount + 1)
             self.roundCount += 1
-            return Round(lane: lane, inputs: exchange(&self.lanes[lane].inputs, with: []), batches: batches)
+            var events = exchange(&self.lanes[lane].events, with: [])
+            for _ in 0..<(self.knowsHomes ? min(self.newTasks.count, Self.tasksPerRound) : 0) {
+                events.append(.start(self.newTasks.removeFirst()))
+            }
+            return Round(
+                lane: lane,
+                inputs: exchange(&self.lanes[lane].inputs, with: []),
+                batches: batches,
+                events: events
+            )
         }
         return nil
     }

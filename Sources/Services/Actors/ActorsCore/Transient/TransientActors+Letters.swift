@@ -10,6 +10,7 @@ extension TransientActors {
     package mutating func deliver(_ letter: TransientLetter) {
         let actor = letter.receiver
         guard let signal = Signal(letter, typeCount: self.types.count) else { return }
+        if actor.type == self.lane.actors.taskType { return self.deliver(signal, toTask: actor) }
         if case .probe(let question, let path) = signal { return self.probe(actor, question, path) }
         if case .passedOn(let content, let isSignal) = signal {
             return self.takeOver(TransientLetter(to: actor, content, isSignal: isSignal))
@@ -133,7 +134,7 @@ extension TransientActors {
         self.effects.append(.span(span, milliseconds: self.moment.now - delivery.began))
     }
 
-    private mutating func carryOut(_ deeds: ClauseDeeds, _ delivery: inout Resident.Delivery, of actor: TransientID) {
+    mutating func carryOut(_ deeds: ClauseDeeds, _ delivery: inout Resident.Delivery, of actor: TransientID) {
         let step = deeds.step
         for line in step.lines { self.effects.append(.line(line)) }
         // New actors are there before somebody writes to them, and are watched before that ends them.

@@ -160,6 +160,7 @@ extension TransientActors {
 
     /// Tells whoever watches or waits for actors that are out of reach.
     mutating func lose(because reason: String, _ isLost: (TransientID) -> Bool) {
+        self.failTasks(awaiting: isLost, because: reason)
         for (actor, resident) in self.residents.sorted(by: { TransientID.precedes($0.key, $1.key) }) {
             for other in resident.watched.filter(isLost).sorted(by: TransientID.precedes) {
                 self.send(.down(other, reason: reason), to: actor)

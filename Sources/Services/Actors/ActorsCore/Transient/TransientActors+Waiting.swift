@@ -46,10 +46,15 @@ extension TransientActors {
             resident.hold = .waiting(Resident.Waiting(delivery: delivery, clause: clause, number: ticket, work: work))
             guard news == nil else { break }
             self.tickets[ticket] = actor
-            let operations = work.transactionChecks + work.transactionOperations
-            self.effects.append(
-                .commit(ticket: ticket, DataTransaction(reads: work.transactionReads, operations: operations))
-            )
+            self.effects.append(.commit(ticket: ticket, work.transaction))
+        case .external(var call):
+            let ticket = self.makeNumber()
+            resident.hold = .waiting(Resident.Waiting(delivery: delivery, clause: clause, number: ticket))
+            guard news == nil else { break }
+            self.tickets[ticket] = actor
+            call.trace = delivery.span?.context
+            self.effects.append(.call(ticket: ticket, call))
+        case .thread: preconditionFailure("only a task waits for a thread")
         }
         self.lane.hold(actor, true)
         if let news { self.wake(actor, with: news) }
@@ -95,7 +100,7 @@ extension TransientActors {
         switch resident.hold.take() {
         case .waiting(let waiting):
             self.waitingCount -= 1
-            if waiting.work != nil { self.tickets[waiting.number] = nil }
+            if waiting.since == nil { self.tickets[waiting.number] = nil }
         case .judged(let judgement): if let ticket = judgement.verdict?.ticket { self.tickets[ticket] = nil }
         case .expected: resident.passedOnCount = 0
         case nil: break
@@ -105,8 +110,6 @@ extension TransientActors {
     }
 
     mutating func committed(_ ticket: Int64, _ outcome: DataOutcome?, _ reason: String) {
-        guard let actor = self.tickets.removeValue(forKey: ticket), let resident = self.residents[actor] else { return }
-        if case .judged(let judgement) = resident.hold { return self.enforce(judgement, on: actor, resident, outcome) }
         let news: ClauseNews =
             switch outcome {
             case .done: .committed
@@ -114,6 +117,10 @@ extension TransientActors {
             case .full: .failure("can't write: a map or a queue has as many bytes as it may have; remove something")
             default: .failure(reason)
             }
+        guard !self.wakeTask(ticket: ticket, with: news), let actor = self.tickets.removeValue(forKey: ticket),
+            let resident = self.residents[actor]
+        else { return }
+        if case .judged(let judgement) = resident.hold { return self.enforce(judgement, on: actor, resident, outcome) }
         self.wake(actor, with: news)
     }
 
@@ -134,6 +141,10 @@ extension TransientActors {
                 self.giveUp(on: actor, resident)
                 continue
             }
+            guard waiting.clause.deadline > now else {
+                self.withdraw(waiting, of: actor, "await: the :timeout of the circuit breaker has expired")
+                continue
+            }
             guard let since = waiting.since, now - since < Self.awaitMilliseconds else {
                 let limit = TimeSpan.text(of: Self.awaitMilliseconds)
                 self.withdraw(
@@ -143,7 +154,7 @@ extension TransientActors {
                 )
                 continue
             }
-            waiting.dueTime = since + min(2 * (now - since), Self.awaitMilliseconds)
+            waiting.dueTime = min(since + min(2 * (now - since), Self.awaitMilliseconds), waiting.clause.deadline)
             resident.hold = .waiting(waiting)
             if let receiver = waiting.receiver {
                 self.send(.probe(question: waiting.number, path: [actor]), to: receiver)

@@ -37,6 +37,9 @@ package struct TransientActors: ~Copyable {
 
         /// The row of a will whose actor has ended out of touch: others may have executed it meanwhile.
         case dueWill(DataKey)
+        /// The answer arrives as ``TaskEvent/completed(ticket:_:)``.
+        case call(ticket: Int64, ExternalCall)
+        case finish(any TaskOrigin, TaskResult)
         case line(ActorStep.Line)
         case span(TracedStep, milliseconds: Int64)
     }
@@ -100,6 +103,7 @@ package struct TransientActors: ~Copyable {
     var ended = (order: Deque<TransientID>(), all: Set<TransientID>())
 
     var removals = Removals()
+    var tasks = TaskTable()
 
     package private(set) var roundCount = 0
 
@@ -128,25 +132,32 @@ package struct TransientActors: ~Copyable {
         self.lane.read(from: source)
     }
 
+    package mutating func use(_ environment: (any ServiceEnvironment)?) { self.lane.use(environment) }
+
     var program: String { self.lane.setting.program }
     var types: [ActorType] { self.lane.actors.types }
 
     package var messageCount: Int { self.lane.messageCount }
 
     /// Whether another round has something to do at once.
-    package var hasWork: Bool { self.lane.waitingBytes > 0 || !self.ready.isEmpty }
+    package var hasWork: Bool { self.lane.waitingBytes > 0 || !self.ready.isEmpty || self.tasks.hasWork }
 
     /// Whether nothing will happen unless a letter comes.
     package var isIdle: Bool {
         !self.hasWork && self.timers.isEmpty && self.patients.isEmpty && self.tickets.isEmpty
-            && self.removals.departure == nil
+            && self.removals.departure == nil && self.tasks.all.isEmpty
     }
 
     package var nextTimer: Int64? { self.timers.min?.time }
 
     /// When it needs a round, though nothing has come.
     package var deadline: Int64? {
-        let time = min(self.nextTimer ?? .max, self.nextLook ?? .max, self.removals.departure ?? .max)
+        let time = min(
+            self.nextTimer ?? .max,
+            self.nextLook ?? .max,
+            self.removals.departure ?? .max,
+            self.tasks.nextDeadline ?? .max
+        )
         return time == .max ? nil : time
     }
 
@@ -159,9 +170,15 @@ package struct TransientActors: ~Copyable {
     /// - Parameters:
     ///   - inputs: None for a brief round.
     ///   - batches: Letters for this lane.
+    ///   - events: New tasks, and the outcomes of external calls.
     ///   - moment: When it is.
     /// - Returns: What is to be done, in its order.
-    package mutating func step(_ inputs: [Input], _ batches: [[UInt8]], at moment: Moment) -> [Effect] {
+    package mutating func step(
+        _ inputs: [Input],
+        _ batches: [[UInt8]],
+        events: [TaskEvent] = [],
+        at moment: Moment
+    ) -> [Effect] {
         self.roundCount += 1
         self.begin(at: moment)
         for batch in batches { self.lane.add(batch) }
@@ -169,7 +186,20 @@ package struct TransientActors: ~Copyable {
         if !moment.world.isBrief {
             self.fireTimers()
             self.lookAtPatients()
+            self.expireTasks()
         }
+        for event in events { self.take(event) }
+        self.resumeReadyTasks()
+        self.deliverLetters()
+        if self.tasks.hasWork {
+            self.resumeReadyTasks()
+            if !moment.world.isBrief { self.resumePreemptedTask() }
+        }
+        return self.takeEffects()
+    }
+
+    private mutating func deliverLetters() {
+        let moment = self.moment
         while true {
             while !moment.world.isBrief, !self.lane.isRoundOver, let actor = self.ready.popFirst() {
                 self.advance(actor)
@@ -179,10 +209,10 @@ package struct TransientActors: ~Copyable {
             switch halt {
             case .empty:
                 // Behind all letters that are here.
-                guard !moment.world.isBrief, self.sendLeavingActors() else { return self.takeEffects() }
+                guard !moment.world.isBrief, self.sendLeavingActors() else { return }
             case .busy:
                 if !moment.world.isBrief { self.sendLeavingActors(isBusy: true) }
-                return self.takeEffects()
+                return
             case .letter(let letter): self.deliver(letter)
             case .clause(let letter, let outcome):
                 self.conclude(outcome, Resident.Delivery(content: letter.content), of: letter.receiver)
@@ -257,7 +287,7 @@ package struct TransientActors: ~Copyable {
 
     package func isWaiting(_ actor: TransientID, for question: Int64) -> Bool {
         guard case .waiting(let waiting)? = self.residents[actor]?.hold else { return false }
-        return waiting.work == nil && waiting.number == question
+        return waiting.since != nil && waiting.number == question
     }
 
     // MARK: Names

@@ -1,0 +1,122 @@
+package import CoreTypes
+package import FluentSyntax
+
+/// A request that the machine cannot answer itself; the caller waits for its ``CallOutcome``.
+package struct ExternalCall: Sendable {
+    package enum Request: Sendable {
+        /// `arguments` is an encoded list.
+        case remote(service: String, operation: String, arguments: [UInt8])
+        case discover(service: String)
+        case instances(service: String)
+        case health(check: String)
+
+        /// A linearizable read of one entry of a map.
+        case entry(DataPlace, timeoutMilliseconds: Int64)
+        /// The keys of a map that start with an encoded prefix, or its pairs of key and value.
+        case rows(DataReference, prefix: [UInt8], hasValues: Bool)
+        /// The next changes of some maps; with no maps, only the current version.
+        case changes(maps: [String], after: UInt64)
+        /// Bytes for an event stream, preceded by the head of its response if that has not been sent.
+        case event(head: OutgoingResponse?, [UInt8])
+        /// A builtin that another component evaluates; `arguments` is an encoded list.
+        case builtin(Builtin, arguments: [UInt8])
+    }
+
+    package let request: Request
+
+    /// In milliseconds of the monotonic clock; `Int64.max` if only the call's own timeout applies.
+    package let deadline: Int64
+    package var trace: TraceContext?
+
+    /// The number of remote calls that have led to the caller.
+    package var depth = 0
+
+    package var isOfTopLevel = false
+
+    /// Nil unless the caller is a task.
+    package var origin: (any TaskOrigin)?
+
+    package init(_ request: Request, deadline: Int64) { (self.request, self.deadline) = (request, deadline) }
+}
+
+/// The answer to an ``ExternalCall``.
+package enum CallOutcome: Sendable {
+    package struct Change: Sendable {
+        package let map: String
+        package let key: [UInt8]
+        /// Nil if the entry was removed.
+        package let value: [UInt8]?
+        package let version: UInt64
+
+        package init(map: String, key: [UInt8], value: [UInt8]?, version: UInt64) {
+            (self.map, self.key, self.value, self.version) = (map, key, value, version)
+        }
+    }
+
+    /// An encoded value, or nil if there is none.
+    case value([UInt8]?)
+    /// A function that builds the value in the caller's arena.
+    case built(@Sendable (inout Arena) throws(EvaluationError.Code) -> Value)
+    case changes([Change], through: UInt64)
+    case failure(EvaluationError.Code)
+
+    package func value(in arena: inout Arena) throws(EvaluationError.Code) -> Value {
+        switch self {
+        case .value(let bytes?): try ValueCodec.value(of: bytes, in: &arena)
+        case .value(nil), .changes: .nil
+        case .built(let build): try build(&arena)
+        case .failure(let code): throw code
+        }
+    }
+}
+
+/// The settings of a circuit breaker.
+package struct BreakerSettings: Hashable, Sendable {
+    package var name: String
+    package var failureThreshold: Int64 = 5
+    package var successThreshold: Int64 = 1
+    package var timeoutMilliseconds: Int64 = 30_000
+    package var halfOpenMilliseconds: Int64 = 60_000
+
+    package init(name: String) { self.name = name }
+
+    init(_ value: Value, for builtin: Builtin) throws(EvaluationError.Code) {
+        guard let name = value.entry("circuit-breaker"), name.isText else {
+            throw builtin.mismatch("a circuit breaker", value)
+        }
+        let options = try ServiceOptions(value.entry("options") ?? .nil)
+        self.name = name.text.string
+        self.failureThreshold = options.number(.failureThreshold) ?? self.failureThreshold
+        self.successThreshold = options.number(.successThreshold) ?? self.successThreshold
+        self.timeoutMilliseconds = options.number(.timeout) ?? self.timeoutMilliseconds
+        self.halfOpenMilliseconds = options.number(.halfOpenAfter) ?? self.halfOpenMilliseconds
+    }
+}
+
+/// The permission of a circuit breaker to make one call.
+package struct BreakerPermit: Hashable, Sendable {
+    package let number: Int64
+    package let deadline: Int64
+
+    package init(number: Int64, deadline: Int64) { (self.number, self.deadline) = (number, deadline) }
+}
+
+/// The state that all threads of a program on one node share, and the way to other services.
+package protocol ServiceEnvironment: AnyObject, Sendable {
+    /// Starts a call; `completion` is called once, on any thread, and possibly before this function returns.
+    func start(_ call: ExternalCall, _ completion: @escaping @Sendable (CallOutcome) -> Void)
+
+    func acquirePermit(of breaker: BreakerSettings) throws(CallFailure) -> BreakerPermit
+
+    /// Records the result of a permitted call; `failure` is nil after a success.
+    ///
+    /// - Returns: False if the permit had expired, in which case the call is a failure.
+    @discardableResult
+    func release(_ permit: BreakerPermit, of breaker: BreakerSettings, failure: String?) -> Bool
+
+    /// `closed`, `open` or `half-open`.
+    func state(of breaker: BreakerSettings) -> String
+
+    /// Admits one request for a key, or returns the milliseconds until the next one is admitted.
+    func delay(forKey key: [UInt8], limit: Int64, perMilliseconds: Int64) -> Int64?
+}

@@ -1,0 +1,61 @@
+internal import FluentSyntax
+
+/// The state of the task that a machine is running.
+struct TaskContext {
+    /// The state of an `(events …)` response.
+    struct Stream {
+        /// Nil once it has been sent.
+        var head: OutgoingResponse?
+
+        /// The callbacks of `watch-map`, by the number under which the machine holds them.
+        var watches: [(map: String, function: Int, since: UInt64, range: SourceRange)] = []
+
+        /// All changes up to this version have been fetched.
+        var seen = UInt64.max
+
+        /// The callbacks that are due, in reverse order.
+        var pending: [(watch: Int, change: CallOutcome.Change)] = []
+
+        /// Whether the task waits between two callbacks, and not at an instruction.
+        var isIdle = false
+    }
+
+    /// `Int64.max` once the head of an event stream has been sent.
+    var deadline: Int64
+    let isHTTP: Bool
+
+    /// Whether the method is `GET` or `HEAD`.
+    let isRead: Bool
+    var headers: [HTTPHeader] = []
+    var isLogged = false
+    var stream: Stream?
+
+    func result(_ outcome: TaskResult.Outcome) -> TaskResult {
+        var result = TaskResult(outcome)
+        (result.headers, result.isLogged) = (self.headers, self.isLogged)
+        return result
+    }
+
+    /// The call that writes bytes to the event stream, after its head if that is still due.
+    mutating func write(event bytes: [UInt8]) -> ExternalCall.Request {
+        var head = self.stream?.head.take()
+        head?.headers += self.headers
+        self.deadline = .max
+        return .event(head: head, bytes)
+    }
+
+    /// Formats a server-sent event (HTML Living Standard §9.2): each line of the data gets its own field.
+    static func event(_ data: [UInt8], called name: String?) -> [UInt8] {
+        var bytes = name.map { Array("event: \($0)\n".utf8) } ?? []
+        bytes += "data: ".utf8
+        for (index, byte) in data.enumerated() {
+            if byte == UInt8(ascii: "\r"), data.dropFirst(index + 1).first == UInt8(ascii: "\n") { continue }
+            if byte == UInt8(ascii: "\r") || byte == UInt8(ascii: "\n") {
+                bytes += "\ndata: ".utf8
+            } else {
+                bytes.append(byte)
+            }
+        }
+        return bytes + "\n\n".utf8
+    }
+}

@@ -1,0 +1,131 @@
+package import CoreTypes
+package import FluentSyntax
+
+/// A task that is about to start.
+package struct TaskRequest: Sendable {
+    package enum Input: Sendable {
+        case http(IncomingRequest)
+        /// The index of an operation, and the encoded argument of the entry.
+        case call(index: Int, argument: [UInt8]?)
+    }
+
+    /// An index into the entries of ``CompiledTasks``.
+    let entry: Int
+    let input: Input
+
+    /// In milliseconds of the monotonic clock.
+    package let deadline: Int64
+
+    /// The span of the task; nil if it is not traced.
+    package let trace: TraceContext?
+
+    /// The number of remote calls that have led to this task.
+    package let depth: Int
+    package let origin: any TaskOrigin
+
+    package init(
+        entry: Int,
+        _ input: Input,
+        deadline: Int64,
+        trace: TraceContext?,
+        depth: Int = 0,
+        origin: any TaskOrigin
+    ) {
+        (self.entry, self.input, self.deadline) = (entry, input, deadline)
+        (self.trace, self.depth, self.origin) = (trace, depth, origin)
+    }
+
+    /// The bytes that are decoded before the first step.
+    package var byteCount: Int {
+        switch self.input {
+        case .http(let request): request.body.count
+        case .call(_, let argument): argument?.count ?? 0
+        }
+    }
+}
+
+/// The receiver of a task's result: a connection, a remote call, a health check or a consumer.
+package protocol TaskOrigin: AnyObject, Sendable {
+    /// Called exactly once, on any thread; it must not block.
+    func finish(_ result: TaskResult)
+}
+
+/// How a task ended.
+package struct TaskResult: Sendable {
+    package enum Outcome: Sendable {
+        case response(OutgoingResponse)
+        /// The encoded value of a task that does not answer an HTTP request.
+        case value([UInt8])
+        /// The request was malformed, and no code ran.
+        case malformed(String)
+        case failed(EvaluationError)
+        case timedOut
+        /// The program stopped while the task was waiting or running.
+        case interrupted
+        /// The program stopped before the task started.
+        case notStarted
+        /// The function of an event stream has finished, after the head of the response was sent.
+        case streamEnded
+    }
+
+    package let outcome: Outcome
+
+    /// The headers that middleware has added to any response, also to that for an error.
+    package var headers: [HTTPHeader] = []
+
+    /// Whether `log-requests` has seen the request.
+    package var isLogged = false
+
+    package init(_ outcome: Outcome) { self.outcome = outcome }
+}
+
+package typealias HTTPHeader = (name: String, value: String)
+
+/// An HTTP request that has been read and routed.
+package struct IncomingRequest: Sendable {
+    package enum Destination: Sendable {
+        case handler(Int)
+        /// The server builds the response if the middleware lets the request pass; this is its probable status.
+        case automatic(status: Int)
+    }
+
+    package let method: String
+
+    /// Not decoded, like ``query``.
+    package let path: Substring
+    package let query: Substring
+    package let headers: [HTTPHeader]
+    package let body: [UInt8]
+
+    /// The IP address of the peer.
+    package let client: String
+    package var parameters: [(name: String, value: [UInt8])] = []
+    package var destination = Destination.automatic(status: 404)
+
+    package init(method: String, target: String, headers: [HTTPHeader], body: [UInt8], client: String) {
+        let mark = target.utf8.firstIndex(of: UInt8(ascii: "?"))
+        self.path = Substring(target.utf8[..<(mark ?? target.endIndex)])
+        self.query = mark.map { Substring(target.utf8[target.utf8.index(after: $0)...]) } ?? ""
+        (self.method, self.headers, self.body, self.client) = (method, headers, body, client)
+    }
+}
+
+/// The response that the value of a handler stands for.
+package struct OutgoingResponse: Sendable {
+    package enum Body: Sendable {
+        case empty
+        case text([UInt8])
+        case json([UInt8])
+        /// The server builds the response (``IncomingRequest/Destination/automatic(status:)``).
+        case automatic
+        case events
+    }
+
+    package var status: Int
+    package var headers: [HTTPHeader]
+    package var body: Body
+
+    package init(status: Int, headers: [HTTPHeader] = [], body: Body) {
+        (self.status, self.headers, self.body) = (status, headers, body)
+    }
+}

@@ -1,0 +1,206 @@
+internal import CoreTypes
+internal import DataCore
+internal import DequeModule
+package import Engine
+internal import FluentSyntax
+
+/// An event for the tasks of a lane, which a brief round may process.
+package enum TaskEvent: Sendable {
+    case start(TaskRequest)
+    case completed(ticket: Int64, CallOutcome)
+}
+
+/// The tasks of a lane that have started and not ended.
+struct TaskTable {
+    /// A task that has waited or was preempted.
+    ///
+    /// Isolation: its lane.
+    final class Suspended {
+        let number: Int64
+        let request: TaskRequest
+        var clause: WaitingClause
+        var address: TransientID?
+
+        /// The question that it awaits, and the time at which `await` fails.
+        var question: (number: Int64, receiver: TransientID?, deadline: Int64)?
+        var ticket: Int64?
+
+        /// Replies that arrived before it awaited them.
+        var earlyReplies: [Int64: [UInt8]] = [:]
+
+        init(_ number: Int64, _ request: TaskRequest, _ clause: WaitingClause) {
+            (self.number, self.request, self.clause) = (number, request, clause)
+        }
+    }
+
+    var all: [Int64: Suspended] = [:]
+    var byAddress: [TransientID: Suspended] = [:]
+    var byTicket: [Int64: Suspended] = [:]
+    var ready = Deque<(task: Suspended, news: ClauseNews)>()
+    var preempted = Deque<Suspended>()
+
+    /// No task is due before this time.
+    var nextDeadline: Int64?
+
+    var hasWork: Bool { !self.ready.isEmpty || !self.preempted.isEmpty }
+}
+
+/// Schedules tasks: new and woken ones run first, and preempted ones take turns at the end of each round.
+extension TransientActors {
+    /// The shortest time between two scans for expired deadlines.
+    private static var scanMilliseconds: Int64 { 10 }
+
+    mutating func take(_ event: TaskEvent) {
+        switch event {
+        case .start(let request) where request.deadline <= self.moment.now:
+            self.effects.append(.finish(request.origin, TaskResult(.timedOut)))
+        case .start(let request): self.conclude(self.lane.start(request), of: request, nil)
+        case .completed(let ticket, let outcome):
+            if self.wakeTask(ticket: ticket, with: .outcome(outcome)) { return }
+            if let actor = self.tickets.removeValue(forKey: ticket) { self.wake(actor, with: .outcome(outcome)) }
+        }
+    }
+
+    /// Resumes the tasks that were woken before this call.
+    mutating func resumeReadyTasks() {
+        for _ in 0..<self.tasks.ready.count {
+            guard let (task, news) = self.tasks.ready.popFirst(), self.tasks.all[task.number] != nil else { continue }
+            self.conclude(self.lane.resume(task: task.clause, with: news), of: task.request, task)
+        }
+    }
+
+    /// Gives one preempted task its next time slice.
+    mutating func resumePreemptedTask() {
+        guard let task = self.tasks.preempted.popFirst(), self.tasks.all[task.number] != nil else { return }
+        self.conclude(self.lane.resume(task: task.clause, with: nil), of: task.request, task)
+    }
+
+    /// - Returns: False if no task waits for the ticket.
+    mutating func wakeTask(ticket: Int64, with news: ClauseNews) -> Bool {
+        guard let task = self.tasks.byTicket.removeValue(forKey: ticket) else { return false }
+        task.ticket = nil
+        self.tasks.ready.append((task, news))
+        return true
+    }
+
+    /// Delivers the reply of an actor; anything else, and a reply to a task that has ended, is dropped.
+    mutating func deliver(_ signal: Signal, toTask address: TransientID) {
+        guard let task = self.tasks.byAddress[address], case .letter(.message(let content, _), _) = signal,
+            let reply = NumberedReply(content)
+        else { return }
+        if task.question?.number == reply.question {
+            self.wake(task, with: .answer(reply.message))
+        } else if task.earlyReplies.count < ActorLimits.effects {
+            task.earlyReplies[reply.question] = reply.message
+        }
+    }
+
+    /// Fails the `await` of each task whose actor is out of reach.
+    mutating func failTasks(awaiting isLost: (TransientID) -> Bool, because reason: String) {
+        for task in self.tasks.all.values.sorted(by: { $0.number < $1.number }) {
+            guard let receiver = task.question?.receiver, isLost(receiver) else { continue }
+            self.wake(task, with: .failure("\(self.types[receiver.type].name): \(reason)"))
+        }
+    }
+
+    mutating func expireTasks() {
+        let now = self.moment.now
+        guard let due = self.tasks.nextDeadline, due <= now else { return }
+        var next = Int64.max
+        for task in self.tasks.all.values.sorted(by: { $0.number < $1.number }) {
+            guard task.clause.taskDeadline > now else {
+                self.remove(task)
+                self.effects.append(.finish(task.request.origin, self.lane.abandon(task: task.clause, as: .timedOut)))
+                continue
+            }
+            if let question = task.question, question.deadline <= now {
+                self.wake(
+                    task,
+                    with: .outcome(.failure(.call(CallFailure(.timeout, "await: the actor did not reply in time"))))
+                )
+            }
+            next = min(next, task.clause.taskDeadline, task.question?.deadline ?? .max)
+        }
+        self.tasks.nextDeadline = next == .max ? nil : max(next, now + Self.scanMilliseconds)
+    }
+
+    /// Ends all tasks, because the program stops.
+    package mutating func interruptTasks() -> [Effect] {
+        let all = exchange(&self.tasks, with: TaskTable()).all.values.sorted { $0.number < $1.number }
+        return all.map { .finish($0.request.origin, self.lane.abandon(task: $0.clause, as: .interrupted)) }
+    }
+
+    private mutating func wake(_ task: TaskTable.Suspended, with news: ClauseNews) {
+        task.question = nil
+        self.tasks.ready.append((task, news))
+    }
+
+    private mutating func remove(_ task: TaskTable.Suspended) {
+        self.tasks.all[task.number] = nil
+        if let address = task.address { self.tasks.byAddress[address] = nil }
+        if let ticket = task.ticket { self.tasks.byTicket[ticket] = nil }
+        if self.tasks.all.isEmpty { self.tasks.nextDeadline = nil }
+    }
+
+    private mutating func conclude(_ progress: TaskProgress, of request: TaskRequest, _ known: TaskTable.Suspended?) {
+        switch progress {
+        case .ended(let deeds, let result):
+            if let deeds { self.carryOut(deeds, of: request) }
+            if let known { self.remove(known) }
+            self.effects.append(.finish(request.origin, result))
+        case .preempted(let clause): self.tasks.preempted.append(self.register(known, request, clause))
+        case .waits(let deeds, let wait, let clause):
+            let task = self.register(known, request, clause)
+            if let deeds { self.carryOut(deeds, of: request) }
+            self.suspend(task, for: wait)
+        }
+    }
+
+    private mutating func register(
+        _ known: TaskTable.Suspended?,
+        _ request: TaskRequest,
+        _ clause: WaitingClause
+    ) -> TaskTable.Suspended {
+        let task = known ?? TaskTable.Suspended(self.makeNumber(), request, clause)
+        task.clause = clause
+        if known == nil {
+            self.tasks.all[task.number] = task
+            self.checkTasks(by: request.deadline)
+        }
+        if task.address == nil, let address = clause.taskAddress {
+            (task.address, self.tasks.byAddress[address]) = (address, task)
+        }
+        return task
+    }
+
+    private mutating func checkTasks(by deadline: Int64) {
+        self.tasks.nextDeadline = min(self.tasks.nextDeadline ?? deadline, deadline)
+    }
+
+    private mutating func suspend(_ task: TaskTable.Suspended, for wait: ClauseWait) {
+        let ticket = self.makeNumber()
+        switch wait {
+        case .answer(let question, let receiver):
+            if let reply = task.earlyReplies.removeValue(forKey: question) {
+                return self.wake(task, with: .answer(reply))
+            }
+            let limit = task.clause.deadline
+            let deadline = limit == .max ? self.moment.now + Self.awaitMilliseconds : limit
+            task.question = (question, receiver, deadline)
+            return self.checkTasks(by: deadline)
+        case .thread: return self.tasks.preempted.append(task)
+        case .commit(let work): self.effects.append(.commit(ticket: ticket, work.transaction))
+        case .external(var call):
+            (call.trace, call.depth, call.origin) = (task.request.trace, task.request.depth, task.request.origin)
+            self.effects.append(.call(ticket: ticket, call))
+        }
+        (task.ticket, self.tasks.byTicket[ticket]) = (ticket, task)
+    }
+
+    private mutating func carryOut(_ deeds: ClauseDeeds, of request: TaskRequest) {
+        guard let type = self.lane.actors.taskType else { return }
+        var delivery = Resident.Delivery(content: [], envelope: Envelope(parent: request.trace))
+        if let parent = delivery.envelope.parent { delivery.span = TracedStep(context: parent, parent: 0, name: "") }
+        self.carryOut(deeds, &delivery, of: TransientID(type: type, key: []))
+    }
+}
