@@ -101,6 +101,7 @@ extension DataTransaction {
         static let expect: UInt8 = 7
         static let clear: UInt8 = 8
         static let replace: UInt8 = 9
+        static let renewLease: UInt8 = 11
     }
 
     func write(to writer: inout MessageWriter) {
@@ -158,6 +159,12 @@ extension DataTransaction {
             writer.write(milliseconds)
             writer.write(attemptLimit)
             writer.write(failures.bytes)
+        case .renewLease(let key, let number, let attempt, let milliseconds):
+            writer.write(Tag.renewLease)
+            writer.write(key.bytes)
+            writer.write(number)
+            writer.write(attempt)
+            writer.write(milliseconds)
         case .clear(let space, let buckets):
             writer.write(Tag.clear)
             writer.write(space)
@@ -197,6 +204,13 @@ extension DataTransaction {
         case Tag.append: .append(try reader.readKey(), try reader.readContent(), milliseconds: try reader.read())
         case Tag.take: .take(try reader.readKey(), number: try reader.read(), attempt: try reader.read())
         case Tag.expect: .expect(try reader.readKey(), after: try reader.read(), number: try reader.read())
+        case Tag.renewLease:
+            .renewLease(
+                try reader.readKey(),
+                number: try reader.read(),
+                attempt: try reader.read(),
+                milliseconds: try reader.read()
+            )
         case Tag.dequeue: .dequeue(try reader.readKey())
         case Tag.lease:
             .lease(

@@ -50,6 +50,8 @@ package struct DataTransaction: Hashable, Sendable {
         ///
         /// Items that were given out `attemptLimit` times go to the queue `failures` instead.
         case lease(DataKey, milliseconds: Int64, attemptLimit: UInt16, failures: DataKey)
+        /// A leased item is held for this long from now, unless it has been released or leased again. Since form 3.
+        case renewLease(DataKey, number: UInt64, attempt: UInt16, milliseconds: Int64)
         /// All rows and queues are gone that a space has in some buckets.
         case clear(space: String, buckets: Range<Int>)
     }

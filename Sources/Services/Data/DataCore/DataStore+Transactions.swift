@@ -17,6 +17,11 @@ extension DataStore {
             case .append(let key, let content, let milliseconds): self.append(content, to: key, milliseconds, stamp)
             case .take(let key, let number, _):
                 _ = self.take(from: key) { $0.remove(number) }
+            case .renewLease(let key, let number, let attempt, let milliseconds):
+                let held = self.buckets[key.bucket].shards[key.space]?.queues[key]?.held[number]
+                if held?.attempt == attempt {
+                    self.setDeadline(milliseconds, of: .item(key, number), in: key.bucket, stamp)
+                }
             case .expect: continue
             case .dequeue(let key): items.append(self.take(from: key) { $0.removeFirst() })
             case .lease(let key, let milliseconds, let attemptLimit, let failures):
@@ -46,7 +51,7 @@ extension DataStore {
                 guard (self.items(of: key, after: after, limit: 1).first?.number ?? 0) == number else {
                     return .missing(operation: place)
                 }
-            case .remove, .renew, .dequeue, .lease, .clear: continue
+            case .remove, .renew, .renewLease, .dequeue, .lease, .clear: continue
             }
         }
         let quota = taken.isEmpty ? self.quota : self.quota.withReserve
@@ -66,7 +71,7 @@ extension DataStore {
             case .take(let key, let number, let attempt):
                 growth[key.space, default: 0] -=
                     self.item(number, attempt: attempt, of: key).map { Self.cost(key, $0.content) } ?? 0
-            case .expect, .remove, .renew, .dequeue, .lease, .clear: continue
+            case .expect, .remove, .renew, .renewLease, .dequeue, .lease, .clear: continue
             }
         }
         let isFull = growth.contains { space, bytes in
