@@ -202,6 +202,15 @@ let services: [Target] = [
             "Environment", "Platform", "Telemetry", "WireFormat", "JobPlan", "ClusterCore",
         ]
     ),
+    target("Services/Serving/ServingCore", ["CoreTypes", "WireFormat", "FluentSyntax", "Engine"]),
+    target(
+        "Services/Serving/ServingService",
+        [
+            "CoreTypes", "WireFormat", "FluentSyntax", "Engine", "ClusterCore", "ClusterService", "SecureChannels",
+            "DataCore", "DataService", "ActorsCore", "ActorService", "ServingCore", "Environment", "Platform",
+            "PathCalls", "Telemetry", http1, deque,
+        ] + nio
+    ),
     target("Services/Jobs/JobsCore", ["CoreTypes", "WireFormat", "JobPlan", "ClusterCore"]),
     target(
         "Services/Jobs/Storage",
@@ -241,7 +250,7 @@ let runtime: [Target] = [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
-            "DataCore", "DataService",
+            "DataCore", "DataService", "ServingCore", "ServingService",
         ]
     ),
     target(
@@ -249,7 +258,7 @@ let runtime: [Target] = [
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
-            "Telemetry", "ActorService", "DataCore", "DataService",
+            "Telemetry", "ActorService", "DataCore", "DataService", "ServingService",
         ],
         isCold: true
     ),
@@ -280,7 +289,8 @@ let programs: [Target] = [
             "CoreTypes", "ClusterCore", "JobsCore", "RaftKV", "ClusterService", "Environment", "Platform",
             "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
-            "DataService", "APIClient", "WebAssets", hummingbird, hummingbirdCore, httpTypes, logging, http1,
+            "DataService", "ServingCore", "ServingService", "APIClient", "WebAssets", hummingbird, hummingbirdCore,
+            httpTypes, logging, http1,
         ] + nio
     ),
     target(
@@ -295,7 +305,7 @@ let programs: [Target] = [
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
-            "NodeRuntime", "APIClient", arguments, yaml,
+            "NodeRuntime", "APIClient", "ServingCore", arguments, yaml,
         ],
         isCold: true
     ),
@@ -338,6 +348,7 @@ let testTargets: [Target] = [
         "ActorSimulationTests",
         ["ActorSimulation", "ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]
     ),
+    tests("ServingCoreTests", ["ServingCore", "Engine", "FluentSyntax", "CoreTypes"]),
     tests("RaftKVTests", ["RaftKV", "ClusterCore", "CoreTypes"]),
     tests(
         "ClusterServiceTests",
@@ -499,6 +510,7 @@ let fuzzTargets: [Target] =
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
         fuzz("Letters", ["ActorsCore", "Engine", "FluentSyntax"]),
+        fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
         fuzz("History", ["CommandLineTool", "Engine", "JobPlan"]),
     ]
 

@@ -118,10 +118,12 @@ extension ClusterNode {
         case .failed(let isRefused):
             if isRefused { self.perform(self.gossip.step(.refused(peer))) }
             self.callsLost(to: peer, wereSent: false)
+            for service in self.services { service.lostConnection(to: peer, wereSent: false) }
             self.questionsLost(to: peer)
         // The next message makes a new connection, and whoever is gone refuses that.
         case .closed:
             self.callsLost(to: peer, wereSent: true)
+            for service in self.services { service.lostConnection(to: peer, wereSent: true) }
             self.questionsLost(to: peer)
         }
     }

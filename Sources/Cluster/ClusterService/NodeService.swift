@@ -13,6 +13,9 @@ package protocol NodeService: AnyObject, Sendable {
     /// ``changed(_:)-(GroupView)`` comes when that is over.
     func lostLeader(of group: String)
 
+    /// The connection to a node has closed or failed; if `wereSent` is false, the queued messages certainly were not sent.
+    func lostConnection(to node: ReplicaID, wereSent: Bool)
+
     /// The members of the cluster have changed; in ascending order.
     func changed(_ members: [ClusterMember])
 
@@ -35,6 +38,7 @@ package protocol NodeService: AnyObject, Sendable {
 extension NodeService {
     package func changed(_ group: GroupView) {}
     package func lostLeader(of group: String) {}
+    package func lostConnection(to node: ReplicaID, wereSent: Bool) {}
     package func changed(_ members: [ClusterMember]) {}
     package func received(_ message: [UInt8], from node: ReplicaID) {}
     package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {}

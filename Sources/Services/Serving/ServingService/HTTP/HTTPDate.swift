@@ -1,4 +1,4 @@
-import FoundationEssentials
+package import FoundationEssentials
 
 extension Date {
     private static let days = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
@@ -7,7 +7,7 @@ extension Date {
     ]
 
     /// As headers have it: RFC 9110 §5.6.7.
-    var httpText: String {
+    package var httpText: String {
         // 1970 began on a Thursday.
         let weekday = (Int((self.timeIntervalSince1970 / 86_400).rounded(.down)) + 4) % 7
         // 2026-12-23T05:02:55Z

@@ -1,0 +1,14 @@
+package import CoreTypes
+
+/// The state machine of a ``ServiceKind`` that has no Raft group and only names the messages of its service.
+package struct NoGroup: StateMachine {
+    package init() {}
+
+    package mutating func apply(_ command: [UInt8], at index: LogIndex) throws(UnreadableCommand) -> [UInt8] {
+        throw UnreadableCommand()
+    }
+
+    package func answer(_ query: [UInt8]) -> [UInt8] { [] }
+    package func part(_ number: Int) -> [UInt8]? { nil }
+    package mutating func restore(_ part: ArraySlice<UInt8>) -> Bool { false }
+}

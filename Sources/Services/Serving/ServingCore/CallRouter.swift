@@ -1,0 +1,250 @@
+internal import CoreTypes
+package import FluentSyntax
+
+/// Decides which instance receives a call, and whether a call is retried; times are monotonic milliseconds.
+///
+/// A call is retried only if it provably never started, or if its operation is idempotent.
+package struct CallRouter: Sendable {
+    package enum Input: Sendable {
+        /// An unknown service is awaited until `graceEnd`; a call with an empty operation only awaits the service.
+        case call(id: UInt64, RemoteCall, deadline: Int64, graceEnd: Int64)
+        case announced(Announcement, by: UInt32)
+        case replied(attempt: UInt64, CallReply)
+        /// `wereSent` is false if the pending messages certainly did not reach the node.
+        case lost(UInt32, wereSent: Bool)
+        case tick
+    }
+
+    package enum Effect: Hashable, Sendable {
+        case send(attempt: UInt64, RemoteCall, to: UInt32, timeoutMilliseconds: Int64)
+        case complete(id: UInt64, Result<[UInt8], CallFailure>)
+    }
+
+    private struct Peer {
+        var announcement: Announcement
+        var heardAt: Int64
+        var inFlight = 0
+    }
+
+    fileprivate struct Pending {
+        let id: UInt64
+        let call: RemoteCall
+        let deadline: Int64
+        let graceEnd: Int64
+
+        /// The nodes that have refused it since it last waited.
+        var refusers: [UInt32] = []
+        var overloadCount = 0
+        var lossCount = 0
+    }
+
+    private let itself: UInt32
+    private var random: SplitMix64
+    private var peers: [UInt32: Peer] = [:]
+    private var lastAttempt: UInt64
+    private var attempts: [UInt64: (pending: Pending, node: UInt32, isIdempotent: Bool)] = [:]
+
+    /// Calls for which no instance is ready.
+    private var waiting: [Pending] = []
+
+    /// The services of lost nodes, which remain defined until these times.
+    private var orphans: [String: Int64] = [:]
+
+    package static let depthLimit = 16
+    package static let pendingLimit = 65_536
+
+    /// A node that has announced nothing for this long is lost.
+    package static let silenceMilliseconds: Int64 = 4_000
+    private static let orphanMilliseconds: Int64 = 10_000
+    package static let retryMilliseconds: Int64 = 20
+    private static let lossLimit = 3
+
+    package init(itself: UInt32, seed: UInt64) {
+        (self.itself, self.random) = (itself, SplitMix64(seed: seed))
+        // Replies to an earlier process have other numbers.
+        self.lastAttempt = self.random.next() >> 2
+    }
+
+    /// The announcements of all nodes that are not lost, this one included.
+    package var announcements: [(node: UInt32, announcement: Announcement)] {
+        self.peers.map { ($0.key, $0.value.announcement) }.sorted { $0.node < $1.node }
+    }
+
+    package var hasWaitingCalls: Bool { !self.waiting.isEmpty }
+
+    package func isPending(attempt: UInt64) -> Bool { self.attempts[attempt] != nil }
+
+    /// The time by which a tick is needed.
+    package func nextTick(after now: Int64) -> Int64 {
+        self.attempts.values.reduce(self.waiting.isEmpty ? .max : now + Self.retryMilliseconds) {
+            min($0, $1.pending.deadline)
+        }
+    }
+
+    package mutating func step(_ input: Input, at now: Int64) -> [Effect] {
+        switch input {
+        case .call(let id, let call, let deadline, let graceEnd):
+            let pending = Pending(id: id, call: call, deadline: deadline, graceEnd: graceEnd)
+            guard call.depth < Self.depthLimit else {
+                return [
+                    pending.failing(
+                        .failed,
+                        "calls are nested deeper than \(Self.depthLimit); do services call each other in a cycle?"
+                    )
+                ]
+            }
+            guard self.attempts.count + self.waiting.count < Self.pendingLimit else {
+                return [pending.failing(.unavailable, "\(Self.pendingLimit) calls are in progress on this node")]
+            }
+            return self.dispatch(pending, at: now)
+        case .announced(let announcement, let node):
+            let hasRestarted = self.peers[node].map { $0.announcement.incarnation != announcement.incarnation } ?? false
+            let effects = hasRestarted ? self.lose(node, wereSent: true, at: now) : []
+            self.peers[node] = Peer(announcement: announcement, heardAt: now, inFlight: self.peers[node]?.inFlight ?? 0)
+            for instance in announcement.instances { self.orphans[instance.service] = nil }
+            return effects + self.dispatchWaiting(at: now)
+        case .replied(let attempt, let reply): return self.conclude(attempt, reply, at: now)
+        case .lost(let node, let wereSent): return self.lose(node, wereSent: wereSent, at: now)
+        case .tick: return self.expire(at: now) + self.dispatchWaiting(at: now)
+        }
+    }
+
+    private mutating func dispatch(_ pending: Pending, at now: Int64) -> [Effect] {
+        let call = pending.call
+        var (isDefined, hasOperation) = (false, false)
+        var candidates: [(node: UInt32, rank: Int, isIdempotent: Bool)] = []
+        for (node, peer) in self.peers {
+            for instance in peer.announcement.instances
+            where instance.service == call.service && instance.state != .failed {
+                isDefined = true
+                // The next version of a draining service may have the operation.
+                hasOperation = hasOperation || instance.state == .draining || instance.operations[call.operation] != nil
+                guard let isIdempotent = instance.operations[call.operation], !pending.refusers.contains(node),
+                    let rank = instance.rank(forCallerOf: call.job)
+                else { continue }
+                candidates.append((node, rank, isIdempotent))
+            }
+        }
+        let isOrphan = self.orphans[call.service].map { $0 > now } ?? false
+        if call.operation.isEmpty, isDefined || isOrphan { return [.complete(id: pending.id, .success([]))] }
+        guard isDefined || isOrphan || now < min(pending.graceEnd, pending.deadline) else {
+            return [
+                pending.failing(
+                    .noSuchService,
+                    "no running program defines the service \(call.service); 'weir services' lists the services"
+                )
+            ]
+        }
+        guard hasOperation || !isDefined else {
+            return [pending.failing(.noSuchOperation, self.missingOperation(of: call))]
+        }
+        guard now < pending.deadline else { return [pending.failing(.unavailable, "no instance was ready in time")] }
+        guard let best = candidates.map(\.rank).min() else {
+            guard pending.overloadCount == 0 else {
+                return [pending.failing(.unavailable, "every instance is at its :max-in-flight")]
+            }
+            self.waiting.append(pending)
+            return []
+        }
+        let chosen = self.choose(among: candidates.filter { $0.rank == best }.sorted { $0.node < $1.node })
+        self.lastAttempt += 1
+        self.attempts[self.lastAttempt] = (pending, chosen.node, chosen.isIdempotent)
+        self.peers[chosen.node]?.inFlight += 1
+        return [.send(attempt: self.lastAttempt, call, to: chosen.node, timeoutMilliseconds: pending.deadline - now)]
+    }
+
+    /// The less busy of two random instances.
+    private mutating func choose(
+        among candidates: [(node: UInt32, rank: Int, isIdempotent: Bool)]
+    ) -> (node: UInt32, rank: Int, isIdempotent: Bool) {
+        guard candidates.count > 1 else { return candidates[0] }
+        let first = Int.random(in: candidates.indices, using: &self.random)
+        let second = (first + Int.random(in: 1..<candidates.count, using: &self.random)) % candidates.count
+        let loads = (
+            self.peers[candidates[first].node]?.inFlight ?? 0, self.peers[candidates[second].node]?.inFlight ?? 0
+        )
+        return candidates[loads.1 < loads.0 ? second : first]
+    }
+
+    private func missingOperation(of call: RemoteCall) -> String {
+        let instances = self.peers.values.flatMap(\.announcement.instances).filter { $0.service == call.service }
+        let names = Set(instances.flatMap(\.operations.keys)).sorted()
+        return "the service has no such operation; it has \(names.isEmpty ? "none" : names.joined(separator: ", "))"
+    }
+
+    private mutating func dispatchWaiting(at now: Int64) -> [Effect] {
+        exchange(&self.waiting, with: []).flatMap { pending in
+            var pending = pending
+            pending.refusers = []
+            return self.dispatch(pending, at: now)
+        }
+    }
+
+    private mutating func conclude(_ attempt: UInt64, _ reply: CallReply, at now: Int64) -> [Effect] {
+        guard let (known, node, isIdempotent) = self.attempts.removeValue(forKey: attempt) else { return [] }
+        var pending = known
+        self.peers[node]?.inFlight -= 1
+        switch reply {
+        case .value(let bytes): return [.complete(id: pending.id, .success(bytes))]
+        case .failure(let failure): return [.complete(id: pending.id, .failure(failure))]
+        case .refused(let isOverloaded): pending.overloadCount += isOverloaded ? 1 : 0
+        case .interrupted:
+            pending.lossCount += 1
+            guard isIdempotent, pending.lossCount < Self.lossLimit else {
+                return [
+                    pending.failing(
+                        .unavailable,
+                        "the instance on node \(node) was lost, and the operation may have run"
+                    )
+                ]
+            }
+        }
+        pending.refusers.append(node)
+        return self.dispatch(pending, at: now)
+    }
+
+    private mutating func lose(_ node: UInt32, wereSent: Bool, at now: Int64) -> [Effect] {
+        guard node != self.itself, let peer = self.peers.removeValue(forKey: node) else { return [] }
+        let others = Set(self.peers.values.flatMap(\.announcement.instances).map(\.service))
+        for instance in peer.announcement.instances where !others.contains(instance.service) {
+            self.orphans[instance.service] = now + Self.orphanMilliseconds
+        }
+        let reply: CallReply = wereSent ? .interrupted : .refused(isOverloaded: false)
+        return self.attempts.filter { $0.value.node == node }.keys.sorted().flatMap {
+            self.conclude($0, reply, at: now)
+        }
+    }
+
+    private mutating func expire(at now: Int64) -> [Effect] {
+        self.orphans = self.orphans.filter { $0.value > now }
+        let silent = self.peers.filter {
+            !$0.value.announcement.instances.isEmpty && $0.value.heardAt + Self.silenceMilliseconds <= now
+        }
+        var effects = silent.keys.sorted().flatMap { self.lose($0, wereSent: true, at: now) }
+        for (attempt, late) in self.attempts.filter({ $0.value.pending.deadline <= now }).sorted(by: { $0.key < $1.key }
+        ) {
+            let failure = CallFailure(.timeout, "\(late.pending.call.name): the call to node \(late.node) timed out")
+            effects += self.conclude(attempt, .failure(failure), at: now)
+        }
+        return effects
+    }
+}
+
+extension CallRouter.Pending {
+    fileprivate func failing(_ kind: CallFailure.Kind, _ reason: String) -> CallRouter.Effect {
+        .complete(id: self.id, .failure(CallFailure(kind, "\(self.call.name): \(reason)")))
+    }
+}
+
+extension AnnouncedInstance {
+    /// Instances of the lowest rank receive the calls; nil if this one receives none.
+    fileprivate func rank(forCallerOf job: UInt64) -> Int? {
+        switch self.state {
+        case .healthy: 0
+        // A health check may itself call the service.
+        case .unhealthy, .starting: 1
+        case .draining: self.job == job ? 0 : nil
+        case .failed: nil
+        }
+    }
+}

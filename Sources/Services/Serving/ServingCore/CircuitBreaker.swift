@@ -1,0 +1,93 @@
+package import Engine
+package import FluentSyntax
+
+/// The state machine of one circuit breaker; times are milliseconds of a monotonic clock.
+package struct CircuitBreaker: Sendable {
+    package enum State: String, Sendable {
+        case closed
+        case open
+        case halfOpen = "half-open"
+    }
+
+    package let settings: BreakerSettings
+
+    /// The time of the failure that last opened the circuit; nil while it is closed.
+    private var lastOpening: Int64?
+
+    /// The time at which it last stopped being closed; nil while it is closed.
+    package private(set) var openSince: Int64?
+
+    /// Consecutive failures, including failed trials.
+    package private(set) var failureCount: Int64 = 0
+    package private(set) var lastFailure: String?
+    package private(set) var rejectedCount = 0
+    private var successCount: Int64 = 0
+    private var trial: BreakerPermit?
+    private var lastNumber: Int64
+
+    /// Permits up to this number were issued before the last change of state, so their results are ignored.
+    private var staleNumber: Int64
+
+    /// Permits are numbered after `firstNumber`, which keeps those of a replayed journal from matching new ones.
+    package init(_ settings: BreakerSettings, firstNumber: Int64 = 0) {
+        (self.settings, self.lastNumber, self.staleNumber) = (settings, firstNumber, firstNumber)
+    }
+
+    package mutating func state(at now: Int64) -> State {
+        // A trial that never reports must not keep the circuit half-open.
+        if let trial = self.trial, trial.deadline <= now { self.record(self.timeoutText, at: trial.deadline) }
+        guard let opening = self.lastOpening else { return .closed }
+        return now < opening + self.settings.halfOpenMilliseconds ? .open : .halfOpen
+    }
+
+    /// The time until a call may be admitted; 0 if one is admitted now.
+    package mutating func millisecondsUntilTrial(at now: Int64) -> Int64 {
+        guard self.state(at: now) != .closed, let opening = self.lastOpening else { return 0 }
+        return max(0, (self.trial?.deadline ?? opening + self.settings.halfOpenMilliseconds) - now)
+    }
+
+    package mutating func acquire(at now: Int64) throws(CallFailure) -> BreakerPermit {
+        let delay = self.millisecondsUntilTrial(at: now)
+        guard delay == 0 else {
+            self.rejectedCount += 1
+            let outlook = self.trial == nil ? "the next trial is in \(delay) ms" : "a trial call is in progress"
+            throw CallFailure(
+                .circuitOpen,
+                "\(self.settings.name): circuit open; \(outlook)",
+                retryAfterMilliseconds: delay
+            )
+        }
+        self.lastNumber += 1
+        let permit = BreakerPermit(number: self.lastNumber, deadline: now + self.settings.timeoutMilliseconds)
+        if self.lastOpening != nil { self.trial = permit }
+        return permit
+    }
+
+    /// Records the result of a call; `failure` is nil after a success.
+    ///
+    /// - Returns: False if the permit had expired, in which case the call is recorded as a failure.
+    package mutating func release(_ permit: BreakerPermit, failure: String?, at now: Int64) -> Bool {
+        let isInTime = now < permit.deadline
+        _ = self.state(at: now)
+        if permit.number > self.staleNumber { self.record(failure ?? (isInTime ? nil : self.timeoutText), at: now) }
+        return isInTime
+    }
+
+    private var timeoutText: String {
+        "the call took longer than \(TimeSpan.text(of: self.settings.timeoutMilliseconds))"
+    }
+
+    private mutating func record(_ failure: String?, at now: Int64) {
+        let isTrial = self.trial.take() != nil
+        if isTrial { self.staleNumber = self.lastNumber }
+        guard let failure else {
+            self.successCount += 1
+            guard !isTrial || self.successCount >= self.settings.successThreshold else { return }
+            (self.lastOpening, self.openSince, self.failureCount, self.lastFailure) = (nil, nil, 0, nil)
+            return
+        }
+        (self.failureCount, self.successCount, self.lastFailure) = (self.failureCount + 1, 0, failure)
+        guard isTrial || self.failureCount >= self.settings.failureThreshold else { return }
+        (self.lastOpening, self.openSince, self.staleNumber) = (now, self.openSince ?? now, self.lastNumber)
+    }
+}

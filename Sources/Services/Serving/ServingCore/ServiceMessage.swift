@@ -1,0 +1,208 @@
+package import FluentSyntax
+internal import WireFormat
+
+/// One instance of a service, as its node announces it.
+package struct AnnouncedInstance: Hashable, Sendable {
+    package enum State: String, Codable, Sendable {
+        /// It is binding its port, or waiting for the first results of its health checks.
+        case starting
+        case healthy
+        case unhealthy
+        /// Its program is being replaced.
+        case draining
+        /// It cannot serve, for example because its port is in use.
+        case failed
+    }
+
+    package var service: String
+    package var job: UInt64
+
+    /// Grows as the program's top level defines more.
+    package var revision: Int64 = 0
+    package var state: State
+
+    /// The reason for the state `failed`, or empty.
+    package var problem = ""
+
+    /// Whether each operation is idempotent.
+    package var operations: [String: Bool] = [:]
+
+    /// The URL of its listener, or empty.
+    package var address = ""
+
+    package init(service: String, job: UInt64, state: State) {
+        (self.service, self.job, self.state) = (service, job, state)
+    }
+}
+
+/// Everything that one node serves; it is sent after every change, and once a second.
+package struct Announcement: Hashable, Sendable {
+    /// Changes whenever the node's process restarts.
+    package var incarnation: UInt64
+
+    /// Nodes with the same value share their ports.
+    package var network = ""
+    package var ports: [UInt16] = []
+    package var instances: [AnnouncedInstance]
+
+    package init(incarnation: UInt64, instances: [AnnouncedInstance]) {
+        (self.incarnation, self.instances) = (incarnation, instances)
+    }
+}
+
+/// A call of an operation.
+package struct RemoteCall: Hashable, Sendable {
+    package var service: String
+    package var operation: String
+
+    /// An encoded list.
+    package var arguments: [UInt8]
+
+    /// The job of the caller, whose calls a draining instance of the same job still accepts.
+    package var job: UInt64 = 0
+
+    /// The number of calls that have led to this one.
+    package var depth: UInt8 = 0
+    package var traceparent = ""
+
+    package init(service: String, operation: String, arguments: [UInt8]) {
+        (self.service, self.operation, self.arguments) = (service, operation, arguments)
+    }
+
+    package var name: String { "\(self.service)/\(self.operation)" }
+}
+
+package enum CallReply: Hashable, Sendable {
+    case value([UInt8])
+    case failure(CallFailure)
+    /// The operation did not start, so the call may be sent elsewhere.
+    case refused(isOverloaded: Bool)
+    /// The program stopped while the operation was running.
+    case interrupted
+}
+
+/// A message between the service hosts of two nodes; it may be lost, but is never duplicated.
+package enum ServiceMessage: Hashable, Sendable {
+    case announcement(Announcement)
+    /// A node has started, and asks for the announcements of the others.
+    case greeting
+    /// The timeout is relative, because the clocks of nodes differ.
+    case call(id: UInt64, RemoteCall, timeoutMilliseconds: Int64)
+    case reply(id: UInt64, CallReply)
+
+    /// The longest timeout that a node accepts: about two years.
+    private static let timeoutLimit = 1 << 36
+
+    package var encoded: [UInt8] {
+        var writer = MessageWriter(capacity: 256)
+        switch self {
+        case .announcement(let announcement):
+            writer.write(0 as UInt8)
+            announcement.write(to: &writer)
+        case .greeting: writer.write(1 as UInt8)
+        case .call(let id, let call, let timeout):
+            writer.write(2 as UInt8)
+            writer.write(id)
+            for text in [call.service, call.operation, call.traceparent] { writer.write(text) }
+            writer.write(call.arguments)
+            writer.write(call.job)
+            writer.write(call.depth)
+            writer.write(timeout)
+        case .reply(let id, let reply):
+            writer.write(3 as UInt8)
+            writer.write(id)
+            reply.write(to: &writer)
+        }
+        return writer.bytes
+    }
+
+    /// Returns nil for bytes that are not a message; later versions may append fields.
+    package init?(_ bytes: [UInt8]) {
+        var reader = MessageReader(bytes)
+        do throws(MessageError) {
+            switch try reader.read(UInt8.self) {
+            case 0: self = .announcement(try Announcement(from: &reader))
+            case 1: self = .greeting
+            case 2:
+                let id = try reader.read(UInt64.self)
+                let (service, operation, traceparent) = try (reader.readText(), reader.readText(), reader.readText())
+                var call = RemoteCall(service: service, operation: operation, arguments: try reader.readBytes())
+                (call.job, call.depth, call.traceparent) = (try reader.read(), try reader.read(), traceparent)
+                self = .call(id: id, call, timeoutMilliseconds: Int64(try reader.readCount(limit: Self.timeoutLimit)))
+            case 3: self = .reply(id: try reader.read(), try CallReply(from: &reader))
+            default: return nil
+            }
+        } catch {
+            return nil
+        }
+    }
+}
+
+extension Announcement {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.incarnation)
+        writer.write(self.network)
+        writer.write(self.ports) { port, writer in writer.write(port) }
+        writer.write(self.instances) { instance, writer in
+            for text in [instance.service, instance.state.rawValue, instance.problem, instance.address] {
+                writer.write(text)
+            }
+            writer.write(instance.job)
+            writer.write(instance.revision)
+            writer.write(instance.operations.sorted { $0.key < $1.key }) { operation, writer in
+                writer.write(operation.key)
+                writer.write(operation.value)
+            }
+        }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        (self.incarnation, self.network) = (try reader.read(), try reader.readText())
+        self.ports = try reader.readArray { reader throws(MessageError) in try reader.read() }
+        self.instances = try reader.readArray { reader throws(MessageError) in
+            let service = try reader.readText()
+            var instance = AnnouncedInstance(
+                service: service,
+                job: 0,
+                state: .init(rawValue: try reader.readText()) ?? .unhealthy
+            )
+            (instance.problem, instance.address) = (try reader.readText(), try reader.readText())
+            (instance.job, instance.revision) = (try reader.read(), try reader.read())
+            let operations = try reader.readArray { reader throws(MessageError) in
+                (try reader.readText(), try reader.readFlag())
+            }
+            instance.operations = Dictionary(operations) { $1 }
+            return instance
+        }
+    }
+}
+
+extension CallReply {
+    fileprivate func write(to writer: inout MessageWriter) {
+        switch self {
+        case .value(let bytes):
+            writer.write(0 as UInt8)
+            writer.write(bytes)
+        case .failure(let failure):
+            writer.write(1 as UInt8)
+            writer.write(failure.kind.rawValue)
+            writer.write(failure.message)
+        case .refused(let isOverloaded):
+            writer.write(2 as UInt8)
+            writer.write(isOverloaded)
+        case .interrupted: writer.write(3 as UInt8)
+        }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        switch try reader.read(UInt8.self) {
+        case 0: self = .value(try reader.readBytes())
+        case 1:
+            self = .failure(
+                CallFailure(CallFailure.Kind(rawValue: try reader.readText()) ?? .failed, try reader.readText())
+            )
+        case 2: self = .refused(isOverloaded: try reader.readFlag())
+        default: self = .interrupted
+        }
+    }
+}

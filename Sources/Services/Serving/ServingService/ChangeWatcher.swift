@@ -1,0 +1,100 @@
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import FluentSyntax
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+
+/// Answers the long polls of event streams that watch strong maps, from this node's copy of the store.
+///
+/// Isolation: any thread.
+final class ChangeWatcher: DataFollower {
+    /// A poll that is answered once: by changes, by its timeout, or because the client has disconnected.
+    final class Poll: Sendable {
+        private let completion: Mutex<StoreReader.Completion?>
+
+        init(_ completion: @escaping StoreReader.Completion) { self.completion = Mutex(completion) }
+
+        func complete(_ outcome: CallOutcome) { self.completion.withLock { $0.take() }?(outcome) }
+    }
+
+    /// Streams that watch the same maps from the same version share one lookup.
+    private struct Position: Hashable {
+        let maps: [String]
+        let after: UInt64
+    }
+
+    private struct Group {
+        /// The version up to which none of its maps has changed.
+        var checked: UInt64
+        let deadline: Int64
+        var polls: [Poll] = []
+    }
+
+    private let log: any DataLog
+    private let groups = Mutex<[Position: Group]>([:])
+
+    /// The interval of the heartbeats of an idle stream.
+    private static let pollMilliseconds: Int64 = 10_000
+
+    init(_ log: any DataLog) {
+        self.log = log
+        log.add(self)
+    }
+
+    func close() { self.log.remove(self) }
+
+    func add(_ poll: Poll, for maps: [String], after version: UInt64, at now: Int64) {
+        self.groups.withLock { groups in
+            let empty = Group(checked: version, deadline: now + Self.pollMilliseconds)
+            groups[Position(maps: Set(maps).sorted(), after: version), default: empty].polls.append(poll)
+        }
+        self.log.show(to: self)
+    }
+
+    func tick(at now: Int64) {
+        let expired = self.groups.withLock { groups in
+            groups.filter { $0.value.deadline <= now }.keys.compactMap { groups.removeValue(forKey: $0) }
+        }
+        for group in expired { for poll in group.polls { poll.complete(.changes([], through: group.checked)) } }
+    }
+
+    func changed(_ store: DataStore, _ places: DataPlaces) {
+        let answered = self.groups.withLock { groups in
+            var answered: [(polls: [Poll], outcome: CallOutcome)] = []
+            for (position, group) in groups where store.mapsVersion > group.checked {
+                let outcome = Self.changes(of: position.maps, after: group.checked, in: store)
+                if case .changes(let changes, let version) = outcome, changes.isEmpty {
+                    groups[position]?.checked = version
+                } else {
+                    groups[position] = nil
+                    answered.append((group.polls, outcome))
+                }
+            }
+            return answered
+        }
+        guard !answered.isEmpty else { return }
+        // A task that resumes may call the log, which is not allowed from its own callbacks.
+        MultiThreadedEventLoopGroup.singleton.next().execute {
+            for (polls, outcome) in answered { for poll in polls { poll.complete(outcome) } }
+        }
+    }
+
+    private static func changes(of maps: [String], after version: UInt64, in store: DataStore) -> CallOutcome {
+        var (found, through) = ([CallOutcome.Change](), UInt64.max)
+        for map in maps {
+            let query = DataQuery.changes(space: DataKey.space(ofMap: map), after: version)
+            guard let page = try? MapChanges(from: store.answer(query.encoded)), let changes = page.changes else {
+                return .failure(
+                    .host(message: "watch-map fell behind the changes of \(map); the client must reconnect")
+                )
+            }
+            through = min(through, page.through)
+            found += changes.map {
+                CallOutcome.Change(map: map, key: Array($0.key.key), value: $0.value, version: $0.version)
+            }
+        }
+        return .changes(found.filter { $0.version <= through }.sorted { $0.version < $1.version }, through: through)
+    }
+}

@@ -1,0 +1,281 @@
+internal import DequeModule
+internal import Engine
+internal import NIOCore
+internal import NIOHTTP1
+
+/// One HTTP/1.1 connection of a service: it reads requests within the limits, and answers them one at a time.
+///
+/// SAFETY: Only the connection's event loop uses it; other threads pass it back to that loop.
+final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
+    typealias InboundIn = HTTPServerRequestPart
+    typealias OutboundIn = NIOCore.ByteBuffer
+    typealias OutboundOut = NIOCore.ByteBuffer
+
+    /// What the connection is waiting for, which determines its timeout.
+    private enum Phase { case idle, head, body, handler, writing, draining }
+
+    private enum Queued {
+        case request(HTTPRequestHead, body: [UInt8])
+        case refusal(status: Int, String)
+    }
+
+    let loop: any EventLoop
+    let client: String
+    private let listener: HTTPListener
+    private let limits: ServiceDefinition.Limits
+    private var context: ChannelHandlerContext?
+
+    private var reading: (head: HTTPRequestHead, body: [UInt8])?
+
+    /// Pipelined requests; the socket is not read while there are any, so one read bounds them.
+    private var queue = Deque<Queued>()
+    private var current: HTTPExchange?
+
+    /// The bytes that this connection has charged to the listener's budget.
+    private var chargedBytes = 0
+    private var unsentBytes = 0
+    private var phase = Phase.idle
+    private var deadline = NIODeadline.distantFuture
+    private var timer: (due: NIODeadline, task: Scheduled<Void>)?
+
+    /// Whether no further request is accepted.
+    private var ignoresInput = false
+    private var isInputClosed = false
+    private var isOutputClosed = false
+    private var isInRead = false
+    private var hasSeenPart = false
+    private var hasPartialHead = false
+    private var isAdvancing = false
+    private var wantsRead = false
+
+    private static let idleTimeout = TimeAmount.seconds(120)
+    private static let headTimeout = TimeAmount.seconds(10)
+
+    /// A body, and a response, must be transferred in this time plus one second per 64 KiB.
+    private static let transferTimeout = TimeAmount.seconds(15)
+
+    /// How long input is discarded after the last response, so that a reset does not destroy that response.
+    private static let drainTimeout = TimeAmount.seconds(2)
+
+    /// Smaller bodies and responses are not charged, so large ones cannot crowd them out.
+    private static let unchargedBytes = 16 << 10
+
+    init(_ channel: any Channel, of listener: HTTPListener, limits: ServiceDefinition.Limits, isAdmitted: Bool) {
+        (self.loop, self.listener, self.limits) = (channel.eventLoop, listener, limits)
+        self.client = channel.remoteAddress?.ipAddress ?? ""
+        if !isAdmitted { self.refuse(503, "the service has \(limits.connections) connections; try again later") }
+    }
+
+    // MARK: Reading
+
+    func handlerAdded(context: ChannelHandlerContext) { self.context = context }
+
+    func channelActive(context: ChannelHandlerContext) {
+        self.enter(.idle)
+        self.advance()
+    }
+
+    func channelInactive(context: ChannelHandlerContext) {
+        (self.context, self.reading, self.queue) = (nil, nil, [])
+        self.timer.take()?.task.cancel()
+        self.current.take()?.connectionClosed()
+        self.listener.release(bytes: exchange(&self.chargedBytes, with: 0))
+    }
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        (self.isInRead, self.hasSeenPart, self.hasPartialHead) = (true, true, false)
+        guard !self.ignoresInput else { return }
+        switch self.unwrapInboundIn(data) {
+        case .head(let head): self.begin(head)
+        case .body(let bytes):
+            let count = self.reading?.body.count ?? 0
+            guard count + bytes.readableBytes <= self.limits.bodyBytes else { return self.refuseBody() }
+            guard count + bytes.readableBytes <= Self.unchargedBytes || self.charge(bytes.readableBytes) else {
+                return self.refuse(503, "the service is receiving too many large requests; try again later")
+            }
+            self.reading?.body.append(contentsOf: bytes.readableBytesView)
+        case .end:
+            guard let (head, body) = self.reading.take() else { return }
+            self.queue.append(.request(head, body: body))
+            // The next request gets a timeout of its own.
+            self.phase = .handler
+            self.advance()
+        }
+    }
+
+    private func begin(_ head: HTTPRequestHead) {
+        self.reading = (head, [])
+        guard head.method != .GET || head.headers.contains(name: "content-length") else { return }
+        let length = head.headers.first(name: "content-length").map { Int($0) ?? .max } ?? 0
+        guard length <= self.limits.bodyBytes else { return self.refuseBody() }
+        guard head.headers.first(name: "content-encoding").map({ $0 == "identity" }) ?? true else {
+            return self.refuse(415, "compressed request bodies are not supported")
+        }
+        if self.current == nil, self.queue.isEmpty, head.headers.first(name: "expect")?.lowercased() == "100-continue" {
+            self.write(NIOCore.ByteBuffer(staticString: "HTTP/1.1 100 Continue\r\n\r\n"))
+        }
+    }
+
+    func channelReadComplete(context: ChannelHandlerContext) {
+        // The decoder reports nothing until a head is complete.
+        if !exchange(&self.hasSeenPart, with: false) { self.hasPartialHead = true }
+        self.isInRead = false
+        self.advance()
+    }
+
+    func read(context: ChannelHandlerContext) {
+        self.wantsRead = !self.queue.isEmpty && !self.isOutputClosed
+        if !self.wantsRead { context.read() }
+    }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) { if context.channel.isWritable { self.advance() } }
+
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard event as? ChannelEvent == .inputClosed else { return }
+        self.isInputClosed = true
+        guard !self.isOutputClosed, self.current?.isStreaming != true else { return self.close() }
+        self.advance()
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        switch error as? HTTPParserError {
+        case nil, .invalidEOFState: if self.current == nil || !(error is HTTPParserError) { self.close() }
+        case .headerOverflow:
+            self.refuse(431, "the request line and headers exceed \(self.limits.headerBytes) bytes or 100 fields")
+        case let known?: self.refuse(400, "the request is not valid HTTP/1.1: \(known)")
+        }
+    }
+
+    private func refuseBody() { self.refuse(413, "the request body exceeds \(self.limits.bodyBytes) bytes") }
+
+    /// Answers with an error after the earlier requests, and closes the connection.
+    private func refuse(_ status: Int, _ message: String) {
+        guard !exchange(&self.ignoresInput, with: true) else { return }
+        self.reading = nil
+        self.queue.append(.refusal(status: status, message))
+        self.advance()
+    }
+
+    private func charge(_ bytes: Int) -> Bool {
+        guard self.listener.reserve(bytes: bytes) else { return false }
+        self.chargedBytes += bytes
+        return true
+    }
+
+    // MARK: Answering
+
+    /// Starts the next requests, as long as they are answered at once and the client reads the responses.
+    private func advance() {
+        guard let context = self.context, !exchange(&self.isAdvancing, with: true) else { return }
+        while self.current == nil, !self.isOutputClosed, self.unsentBytes == 0, context.channel.isWritable,
+            let next = self.queue.popFirst()
+        {
+            switch next {
+            case .request(let head, let body):
+                let exchange = HTTPExchange(head, on: self, hasMoreInput: !self.isInputClosed || !self.queue.isEmpty)
+                self.current = exchange
+                self.listener.dispatch(exchange, body: body)
+            case .refusal(let status, let message):
+                self.listener.noteRefusal(status: status)
+                self.write(
+                    ResponseWriter.buffer(.error(status, message), framing: .init(keepsAlive: false, isHead: false))
+                )
+                self.closeOutput()
+            }
+        }
+        self.isAdvancing = false
+        guard !self.isInRead else { return }
+        context.flush()
+        if self.wantsRead { self.read(context: context) }
+        if self.isInputClosed, self.current == nil, self.queue.isEmpty { self.closeOutput() }
+        self.enter(self.currentPhase)
+    }
+
+    /// Whether a response of this size may be buffered for the client.
+    func mayBuffer(_ bytes: Int) -> Bool { bytes <= Self.unchargedBytes || self.charge(bytes) }
+
+    /// Writes a part of the current response; `sent` learns whether the socket has accepted it.
+    func write(_ buffer: NIOCore.ByteBuffer, sent: (@Sendable (Bool) -> Void)? = nil) {
+        guard let context = self.context, !self.isOutputClosed else { return sent?(false) ?? () }
+        let count = buffer.readableBytes
+        guard count > Self.unchargedBytes || sent != nil else {
+            return context.write(self.wrapOutboundOut(buffer), promise: nil)
+        }
+        self.unsentBytes += count
+        context.write(self.wrapOutboundOut(buffer)).whenComplete { result in
+            self.unsentBytes -= count
+            // Progress restarts the timeout.
+            self.phase = .handler
+            sent?((try? result.get()) != nil)
+            self.advance()
+        }
+        if sent != nil { self.advance() }
+    }
+
+    /// Ends the current response.
+    func end(keepsAlive: Bool) {
+        (self.current, self.phase) = (nil, .handler)
+        if !keepsAlive { self.closeOutput() }
+        self.advance()
+    }
+
+    func close() { self.context?.close(promise: nil) }
+
+    /// Closes the connection after everything has been written.
+    private func closeOutput() {
+        guard let context = self.context, !exchange(&self.isOutputClosed, with: true) else { return }
+        (self.ignoresInput, self.reading, self.queue) = (true, nil, [])
+        self.unsentBytes += 1
+        context.writeAndFlush(self.wrapOutboundOut(NIOCore.ByteBuffer())).whenComplete { _ in
+            self.unsentBytes -= 1
+            self.context?.close(mode: self.isInputClosed ? .all : .output, promise: nil)
+            self.enter(.draining)
+        }
+    }
+
+    // MARK: Timeouts
+
+    private var currentPhase: Phase {
+        if self.unsentBytes > 0 || self.context?.channel.isWritable == false { return .writing }
+        if self.isOutputClosed { return .draining }
+        if self.current != nil { return .handler }
+        if self.reading != nil { return .body }
+        return self.hasPartialHead ? .head : .idle
+    }
+
+    /// Starts the timeout of a phase; more bytes within the same phase do not extend it.
+    private func enter(_ phase: Phase) {
+        guard self.context != nil, exchange(&self.phase, with: phase) != phase || self.timer == nil else { return }
+        if self.chargedBytes > 0, phase == .idle || phase == .head {
+            self.listener.release(bytes: exchange(&self.chargedBytes, with: 0))
+        }
+        let bodyBytes =
+            self.reading?.head.headers.first(name: "content-length").flatMap { Int($0) } ?? self.limits.bodyBytes
+        let timeout: TimeAmount? =
+            switch phase {
+            case .idle: Self.idleTimeout
+            case .head: Self.headTimeout
+            case .body: Self.transferTimeout + .seconds(Int64(bodyBytes >> 16))
+            case .writing: Self.transferTimeout + .seconds(Int64(self.unsentBytes >> 16))
+            case .draining: Self.drainTimeout
+            case .handler: nil
+            }
+        self.deadline = timeout.map { self.loop.now + $0 } ?? .distantFuture
+        self.arm()
+    }
+
+    /// The timer is replaced only if the deadline has moved closer, which keeps timers off the path of a request.
+    private func arm() {
+        guard self.deadline < self.timer?.due ?? .distantFuture else { return }
+        self.timer?.task.cancel()
+        self.timer = (self.deadline, self.loop.scheduleTask(deadline: self.deadline) { self.timerFired() })
+    }
+
+    private func timerFired() {
+        self.timer = nil
+        guard self.context != nil else { return }
+        guard self.loop.now >= self.deadline else { return self.arm() }
+        guard self.phase == .head || self.phase == .body, !self.ignoresInput else { return self.close() }
+        self.refuse(408, "the request was not received in time")
+    }
+}

@@ -1,0 +1,138 @@
+internal import Engine
+internal import Glibc
+internal import NIOCore
+internal import NIOHTTP1
+internal import NIOPosix
+internal import SecureChannels
+internal import Synchronization
+
+/// The sockets of one port, and their connections.
+///
+/// It outlives the instance that it serves, so that requests wait while a program is replaced.
+///
+/// Isolation: any thread.
+final class HTTPListener: Sendable {
+    enum BindError: Error {
+        case inUse
+        case other(String)
+    }
+
+    private struct State {
+        var instance: ServiceInstance?
+        var limits: ServiceDefinition.Limits
+        var tls: TLSContext?
+        var sockets: [any Channel] = []
+        var connections: [ObjectIdentifier: any Channel] = [:]
+
+        /// At most one for each connection.
+        var parked: [@Sendable () -> Void] = []
+        var isClosed = false
+    }
+
+    let host: String
+    private let state: Mutex<State>
+    private let bufferedBytes = Atomic(0)
+
+    /// The bytes of large request bodies and responses that all connections together may hold.
+    private static let bufferLimit = 256 << 20
+    private static let headerCountLimit = 100
+
+    init(host: String, limits: ServiceDefinition.Limits) {
+        self.host = host
+        self.state = Mutex(State(limits: limits))
+    }
+
+    /// The bound ports, in the order in which they were bound.
+    var ports: [Int] { self.state.withLock { $0.sockets }.compactMap { $0.localAddress?.port } }
+    var instance: ServiceInstance? { self.state.withLock { $0.instance } }
+
+    /// Sends requests to `instance` from now on, including those that have waited; with nil they wait.
+    func serve(_ instance: ServiceInstance?, tls: TLSContext? = nil) {
+        self.state.withLock { state in
+            state.instance = instance
+            if let instance { (state.limits, state.tls) = (instance.definition.limits, tls) }
+        }
+        self.retryParked()
+    }
+
+    func retryParked() { for retry in self.state.withLock({ exchange(&$0.parked, with: []) }) { retry() } }
+
+    /// Blocks until the port is bound.
+    func bind(port: Int) throws(BindError) {
+        let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            .serverChannelOption(.backlog, value: 4_096)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
+            .serverChannelOption(.maxMessagesPerRead, value: 64)
+            .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
+            .childChannelOption(.allowRemoteHalfClosure, value: true)
+            .childChannelInitializer { channel in channel.eventLoop.makeCompletedFuture { try self.accept(channel) } }
+        do {
+            let socket = try bootstrap.bind(host: self.host, port: port).wait()
+            self.state.withLock { $0.sockets.append(socket) }
+        } catch let error as IOError {
+            throw error.errnoCode == EADDRINUSE ? .inUse : .other(unsafe String(cString: strerror(error.errnoCode)))
+        } catch {
+            throw .other("the host name cannot be resolved")
+        }
+    }
+
+    private func accept(_ channel: any Channel) throws {
+        let id = ObjectIdentifier(channel)
+        let (limits, tls, isAdmitted) = self.state.withLock { state in
+            let isAdmitted = !state.isClosed && state.connections.count < state.limits.connections
+            if isAdmitted { state.connections[id] = channel }
+            return (state.limits, state.tls, isAdmitted)
+        }
+        channel.closeFuture.whenComplete { _ in self.state.withLock { $0.connections[id] = nil } }
+        var configuration = NIOHTTPDecoderLimitConfiguration()
+        (configuration.maxHeaderFieldSize, configuration.maxHeaderListSize) = (limits.headerBytes, limits.headerBytes)
+        configuration.maxHeaderFieldCount = Self.headerCountLimit
+        try tls?.secureServer(channel)
+        try channel.pipeline.syncOperations.addHandlers(
+            ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: configuration)),
+            HTTPConnection(channel, of: self, limits: limits, isAdmitted: isAdmitted)
+        )
+    }
+
+    /// Starts a request, refuses it, or lets it wait for the next version of the service; called on its event loop.
+    func dispatch(_ exchange: HTTPExchange, body: [UInt8]) {
+        let (instance, admission) = self.state.withLock { state -> (ServiceInstance?, ServiceInstance.Admission?) in
+            guard !state.isClosed else { return (nil, nil) }
+            let admission = state.instance?.admit(fromJob: nil) ?? .draining
+            if admission == .draining {
+                state.parked.append { exchange.connection.loop.execute { self.dispatch(exchange, body: body) } }
+            }
+            return (state.instance, admission)
+        }
+        switch admission {
+        case .admitted: instance.map { exchange.start(on: $0, body: body) }
+        case .draining: break
+        case .overloaded:
+            self.noteRefusal(status: 503)
+            exchange.send(.error(503, "the service is at its limit of requests in flight; try again later"))
+        case nil: exchange.send(.error(503, "the service has stopped"))
+        }
+    }
+
+    func noteRefusal(status: Int) { self.instance?.noteRefusal(status: status) }
+
+    func reserve(bytes: Int) -> Bool {
+        guard self.bufferedBytes.add(bytes, ordering: .relaxed).newValue > Self.bufferLimit else { return true }
+        self.release(bytes: bytes)
+        return false
+    }
+
+    func release(bytes: Int) { self.bufferedBytes.subtract(bytes, ordering: .relaxed) }
+
+    /// Blocks until the ports are free; waiting requests get 503, and all connections are closed.
+    func close() {
+        let (sockets, connections) = self.state.withLock { state in
+            (state.isClosed, state.instance) = (true, nil)
+            return (exchange(&state.sockets, with: []), state.connections.values)
+        }
+        for socket in sockets { try? socket.close().wait() }
+        self.retryParked()
+        // The event loops first write the responses that they have been handed.
+        for connection in connections { connection.close(promise: nil) }
+    }
+}

@@ -1,0 +1,90 @@
+internal import Engine
+internal import FoundationEssentials
+internal import NIOCore
+internal import NIOHTTP1
+internal import NIOPosix
+internal import Platform
+internal import WireFormat
+
+/// Serializes responses; a head and its body share one buffer, and so one system call.
+enum ResponseWriter {
+    struct Framing {
+        var keepsAlive: Bool
+        let isHead: Bool
+
+        /// An HTTP/1.0 client keeps the connection only if the response says so.
+        var announcesKeepAlive = false
+
+        /// The length of a body that is written separately.
+        var contentLength: Int?
+    }
+
+    /// The `Date` header, which is formatted once a second on each thread.
+    private final class DateCache {
+        var second: Int64 = 0
+        var line = ""
+    }
+
+    // SAFETY: Each thread has its own value.
+    nonisolated(unsafe) private static let dates = ThreadSpecificVariable<DateCache>()
+
+    static func buffer(_ response: OutgoingResponse, framing: Framing) -> NIOCore.ByteBuffer {
+        let (bytes, type): ([UInt8], StaticString?) =
+            switch response.body {
+            case .text(let bytes):
+                (bytes, "Content-Type: text/plain; charset=utf-8\r\nX-Content-Type-Options: nosniff\r\n")
+            case .json(let bytes): (bytes, "Content-Type: application/json\r\n")
+            case .events:
+                ([], "Content-Type: text/event-stream\r\nCache-Control: no-cache\r\nX-Accel-Buffering: no\r\n")
+            case .empty, .automatic: ([], nil)
+            }
+        let mayHaveBody = response.status != 204 && response.status != 304
+        var buffer = ByteBufferAllocator().buffer(capacity: 200 + bytes.count)
+        if response.status == 200 {
+            buffer.writeStaticString("HTTP/1.1 200 OK\r\n")
+        } else {
+            buffer.writeString(
+                "HTTP/1.1 \(response.status) \(HTTPResponseStatus(statusCode: response.status).reasonPhrase)\r\n"
+            )
+        }
+        buffer.writeString(self.dateLine)
+        var hasType = false
+        for (name, value) in response.headers {
+            hasType = hasType || name.lowercased() == "content-type"
+            buffer.writeString("\(name): \(value)\r\n")
+        }
+        if let type, !hasType, mayHaveBody { buffer.writeStaticString(type) }
+        // An event stream ends with its connection.
+        if case .events = response.body {
+        } else if mayHaveBody {
+            buffer.writeStaticString("Content-Length: ")
+            buffer.writeString(String(framing.contentLength ?? bytes.count))
+            buffer.writeStaticString("\r\n")
+        }
+        if !framing.keepsAlive || framing.announcesKeepAlive {
+            buffer.writeStaticString(framing.keepsAlive ? "Connection: keep-alive\r\n" : "Connection: close\r\n")
+        }
+        buffer.writeStaticString("\r\n")
+        if mayHaveBody, !framing.isHead { buffer.writeBytes(bytes) }
+        return buffer
+    }
+
+    private static var dateLine: String {
+        let cache = unsafe self.dates.currentValue ?? DateCache()
+        let second = SystemWallClock().millisecondsSince1970 / 1_000
+        guard cache.second != second else { return cache.line }
+        (cache.second, cache.line) = (second, "Date: \(Date(timeIntervalSince1970: Double(second)).httpText)\r\n")
+        unsafe self.dates.currentValue = cache
+        return cache.line
+    }
+}
+
+extension OutgoingResponse {
+    /// `{"error": message}`, with the identifier under which the log has the details.
+    static func error(_ status: Int, _ message: String, requestID: String? = nil) -> OutgoingResponse {
+        let body = JSONValue(["error": .string(message), "request_id": requestID.map { .string($0) }])
+        let headers: [HTTPHeader] =
+            requestID.map { [("X-Request-Id", $0)] } ?? (status == 503 ? [("Retry-After", "1")] : [])
+        return OutgoingResponse(status: status, headers: headers, body: .json(Array(body.text.utf8)))
+    }
+}

@@ -1,0 +1,169 @@
+internal import Engine
+internal import Glibc
+internal import NIOCore
+internal import PathCalls
+internal import SecureChannels
+
+/// Gives each instance its listener, and keeps listeners open between two versions of a program.
+///
+/// Isolation: the thread of its ``ServiceHost``.
+struct PortBinder {
+    enum Status {
+        case listening(url: String)
+        /// The port is in use, perhaps by a node of this cluster that has not announced it yet.
+        case waiting
+        case failed(String)
+    }
+
+    private struct Address: Hashable {
+        let host: String
+        let port: Int
+
+        /// The name of the service if it asks for any free port.
+        let owner: String
+    }
+
+    private struct Binding {
+        let listener: HTTPListener
+        var program: String
+        var conflictSince: Int64?
+        var lastUsed: Int64
+        var nextTakeover: Int64 = 0
+    }
+
+    /// Identifies the machine and the network namespace: nodes with the same value share their ports.
+    static let network: String = {
+        var (status, bytes) = (stat(), [UInt8](repeating: 0, count: 36))
+        let descriptor = PathCalls.open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC)
+        defer { if descriptor >= 0 { close(descriptor) } }
+        _ = unsafe (read(descriptor, &bytes, bytes.count), PathCalls.status("/proc/self/ns/net", &status))
+        return "\(String(decoding: bytes, as: UTF8.self))/\(status.st_ino)"
+    }()
+
+    let allowsInsecure: Bool
+
+    /// The host that others use for a listener on all interfaces.
+    var advertisedHost = "127.0.0.1"
+    private var bindings: [Address: Binding] = [:]
+
+    /// The time that other nodes have to announce a port before the conflict is an error.
+    private let conflictMilliseconds: Int64
+
+    init(allowsInsecure: Bool, isClustered: Bool) {
+        (self.allowsInsecure, self.conflictMilliseconds) = (allowsInsecure, isClustered ? 2_000 : 0)
+    }
+
+    var ports: [UInt16] { self.bindings.values.flatMap(\.listener.ports).map { UInt16($0) }.sorted() }
+
+    /// Makes sure that an instance has a listener; `peerPorts` are held by other nodes that share this one's ports.
+    mutating func attach(
+        _ instance: ServiceInstance,
+        to wanted: ServiceDefinition.Listener,
+        peerPorts: Set<UInt16>,
+        at now: Int64
+    ) -> Status {
+        let isLoopback =
+            wanted.host == "localhost" || wanted.host == "::1"
+            || (try? SocketAddress(ipAddress: wanted.host, port: 0))?.ipAddress?.hasPrefix("127.") == true
+        guard isLoopback || wanted.certificate != nil || self.allowsInsecure else {
+            return .failed(
+                ":host \(wanted.host) can be reached from other machines; add :tls, or start Weir with --insecure"
+            )
+        }
+        let address = Address(
+            host: wanted.host,
+            port: wanted.port,
+            owner: wanted.port == 0 ? instance.definition.name : ""
+        )
+        if let other = self.makeRoom(for: instance, at: address) {
+            return .failed(
+                "port \(wanted.port) is used by the service \(other.definition.name) of \(other.program.name); choose another :port"
+            )
+        }
+        var binding =
+            self.bindings[address]
+            ?? Binding(
+                listener: HTTPListener(host: wanted.host, limits: instance.definition.limits),
+                program: "",
+                lastUsed: now
+            )
+        (binding.program, binding.lastUsed) = (instance.program.name, now)
+        defer { self.bindings[address] = binding }
+        if binding.listener.instance !== instance {
+            do {
+                let tls = try wanted.certificate.map { try TLSContext.server(chainPath: $0, keyPath: wanted.key ?? "") }
+                binding.listener.serve(instance, tls: tls)
+            } catch {
+                return .failed(
+                    "cannot load the :tls files \(wanted.certificate ?? "") and \(wanted.key ?? ""): \(error)"
+                )
+            }
+        }
+        if let status = self.bind(&binding, port: wanted.port, peerPorts: peerPorts, at: now) { return status }
+        let host = ["0.0.0.0", "::"].contains(wanted.host) ? self.advertisedHost : wanted.host
+        let port = binding.listener.ports.last ?? 0
+        return .listening(
+            url: "http\(wanted.certificate == nil ? "" : "s")://\(host.contains(":") ? "[\(host)]" : host):\(port)"
+        )
+    }
+
+    /// Returns the running instance that has the port; an unused listener on another host gives the port up.
+    private mutating func makeRoom(for instance: ServiceInstance, at address: Address) -> ServiceInstance? {
+        for (other, binding) in self.bindings where other.port == address.port && other.owner == address.owner {
+            if let holder = binding.listener.instance, holder !== instance { return holder }
+            if other != address { self.bindings.removeValue(forKey: other)?.listener.close() }
+        }
+        return nil
+    }
+
+    /// Returns nil if the listener has a port.
+    private func bind(_ binding: inout Binding, port: Int, peerPorts: Set<UInt16>, at now: Int64) -> Status? {
+        let (listener, isHeldByPeer) = (binding.listener, peerPorts.contains(UInt16(port)))
+        guard listener.ports.isEmpty else {
+            // If the node that held the port is gone, this one serves the port in addition to its own.
+            if port != 0, !listener.ports.contains(port), !isHeldByPeer, now >= binding.nextTakeover {
+                binding.nextTakeover = now + 250
+                try? listener.bind(port: port)
+            }
+            return nil
+        }
+        do throws(HTTPListener.BindError) {
+            do throws(HTTPListener.BindError) { try listener.bind(port: port) } catch {
+                guard case .inUse = error, isHeldByPeer else { throw error }
+                try listener.bind(port: 0)
+            }
+            binding.conflictSince = nil
+            return nil
+        } catch {
+            if case .other(let reason) = error {
+                return .failed("cannot listen on \(listener.host):\(port): \(reason)")
+            }
+            let since = binding.conflictSince ?? now
+            binding.conflictSince = since
+            guard now - since >= self.conflictMilliseconds else { return .waiting }
+            return .failed(
+                "cannot listen on \(listener.host):\(port): the port is in use; stop the process that has it, or choose another :port"
+            )
+        }
+    }
+
+    /// Detaches the listeners of instances that are gone; their requests wait.
+    func detach(except instances: [ServiceInstance]) {
+        for binding in self.bindings.values {
+            guard let served = binding.listener.instance else { continue }
+            if !instances.contains(where: { $0 === served }) {
+                binding.listener.serve(nil)
+            } else if !served.isDraining {
+                binding.listener.retryParked()
+            }
+        }
+    }
+
+    /// Closes the listeners that have had no instance for `graceMilliseconds`, except those of the given programs.
+    mutating func closeUnused(except programs: Set<String>, graceMilliseconds: Int64, at now: Int64) {
+        for (address, binding) in self.bindings where binding.listener.instance == nil {
+            guard !programs.contains(binding.program), now - binding.lastUsed >= graceMilliseconds else { continue }
+            self.bindings.removeValue(forKey: address)?.listener.close()
+        }
+    }
+}

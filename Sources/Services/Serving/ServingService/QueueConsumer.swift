@@ -1,0 +1,170 @@
+internal import ActorService
+internal import ActorsCore
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import NIOCore
+internal import NIOPosix
+internal import Platform
+internal import Synchronization
+
+/// Leases the items of a queue and runs a task for each; an item is removed only after its task has succeeded.
+///
+/// Isolation: any thread.
+final class QueueConsumer: DataFollower {
+    private struct State {
+        /// The items whose tasks run, with their attempts.
+        var held: [UInt64: UInt16] = [:]
+
+        /// Acknowledgements and releases that have not been committed.
+        var settlingCount = 0
+        var isLeasing = false
+        var mayHaveItems = false
+        var isPaused = false
+        var nextRenewal: Int64 = 0
+
+        /// No lease is requested before this time, after one has failed.
+        var nextLease: Int64 = 0
+    }
+
+    private let definition: ConsumerDefinition
+    private let program: HostedProgram
+    private let log: any DataLog
+    private let key: DataKey
+    private let loop = MultiThreadedEventLoopGroup.singleton.next()
+    private let state = Mutex(State())
+
+    /// The time after which other nodes receive the items of a lost node.
+    private static let leaseMilliseconds: Int64 = 6_000
+    private static let renewalMilliseconds: Int64 = 1_000
+
+    /// The delay before an item is retried doubles from the first to the longest.
+    private static let retryMilliseconds: (first: Int64, longest: Int64) = (250, 60_000)
+
+    /// One transaction leases at most this many items of up to 1 MiB.
+    private static let leaseLimit = 32
+
+    init(_ definition: ConsumerDefinition, of program: HostedProgram, log: any DataLog) {
+        (self.definition, self.program, self.log) = (definition, program, log)
+        self.key = DataPlace(queue: definition.queue).dataKey
+        log.add(self)
+    }
+
+    func close() {
+        self.setPaused(true)
+        self.log.remove(self)
+    }
+
+    func setPaused(_ isPaused: Bool) { self.state.withLock { $0.isPaused = isPaused } }
+
+    var isBusy: Bool { self.state.withLock { !$0.held.isEmpty || $0.settlingCount > 0 || $0.isLeasing } }
+
+    /// Whether no item is being processed, is ready, or waits for a retry; it may block.
+    var isIdle: Bool { self.log.look { [key = self.key] in !$0.hasAnyItems(in: key.space) } == true && !self.isBusy }
+
+    func changed(_ store: DataStore, _ places: DataPlaces) {
+        let hasItems = store.hasItems(self.key)
+        let isWanted = self.state.withLock { state in
+            state.mayHaveItems = hasItems
+            return hasItems && !state.isLeasing && state.held.count < self.definition.concurrency
+        }
+        // The log must not be called from its own callbacks.
+        if isWanted { self.loop.execute { self.lease() } }
+    }
+
+    /// Renews the leases if that is due.
+    func tick(at now: Int64) {
+        let due = self.state.withLock { state -> [UInt64: UInt16] in
+            guard state.nextRenewal <= now else { return [:] }
+            state.nextRenewal = now + Self.renewalMilliseconds
+            return state.held
+        }
+        let renewals = due.map {
+            DataTransaction.Operation.renewLease(
+                self.key,
+                number: $0.key,
+                attempt: $0.value,
+                milliseconds: Self.leaseMilliseconds
+            )
+        }
+        // On the loop, so that a renewal cannot follow the release of the same item.
+        self.loop.execute {
+            let held = self.state.withLock { $0.held }
+            let current = zip(due, renewals).filter { held[$0.0.key] == $0.0.value }.map(\.1)
+            if !current.isEmpty { self.log.commit([DataRequest(DataTransaction(operations: current)) { _ in }]) }
+            self.lease()
+        }
+    }
+
+    private func lease() {
+        let now = SystemMonotonicClock().milliseconds
+        let count = self.state.withLock { state in
+            guard state.mayHaveItems, !state.isLeasing, !state.isPaused, state.nextLease <= now else { return 0 }
+            state.isLeasing = state.held.count < self.definition.concurrency
+            return min(self.definition.concurrency - state.held.count, Self.leaseLimit)
+        }
+        guard count > 0 else { return }
+        let queue = self.definition.queue
+        let operation = DataTransaction.Operation.lease(
+            self.key,
+            milliseconds: Self.leaseMilliseconds,
+            attemptLimit: UInt16(queue.attemptLimit),
+            failures: DataPlace.failures(queue: queue.name).dataKey
+        )
+        let transaction = DataTransaction(operations: Array(repeating: operation, count: count))
+        self.log.commit([DataRequest(transaction) { result in self.loop.execute { self.leased(try? result.get()) } }])
+    }
+
+    private func leased(_ outcome: DataOutcome?) {
+        let now = SystemMonotonicClock().milliseconds
+        let items: [QueueItem]? = if case .done(_, let items)? = outcome { items.compactMap(\.self) } else { nil }
+        self.state.withLock { state in
+            (state.isLeasing, state.nextLease) = (false, items == nil ? now + Self.retryMilliseconds.first : 0)
+            for item in items ?? [] { state.held[item.number] = item.attempt }
+        }
+        for item in items ?? [] {
+            let origin = TaskCompletion { result in self.loop.execute { self.finish(item, result.outcome) } }
+            let deadline = now + self.definition.timeoutMilliseconds
+            self.program.system.start(
+                TaskRequest(
+                    entry: self.definition.entry,
+                    .call(index: 0, argument: item.content),
+                    deadline: deadline,
+                    trace: nil,
+                    origin: origin
+                )
+            )
+        }
+        self.log.show(to: self)
+    }
+
+    private func finish(_ item: QueueItem, _ outcome: TaskResult.Outcome) {
+        var operation = DataTransaction.Operation.take(self.key, number: item.number, attempt: item.attempt)
+        switch outcome {
+        case .value: break
+        case .interrupted, .notStarted:
+            operation = .renewLease(self.key, number: item.number, attempt: item.attempt, milliseconds: 1)
+        default:
+            let queue = self.definition.queue
+            self.program.logFailure(
+                of: "the consumer of \(queue.name) (attempt \(item.attempt) of \(queue.attemptLimit))",
+                outcome
+            )
+            let backoff = min(
+                Self.retryMilliseconds.first << Int64(min(item.attempt - 1, 16)),
+                Self.retryMilliseconds.longest
+            )
+            let delay = Int64(item.attempt) < queue.attemptLimit ? backoff : 1
+            operation = .renewLease(self.key, number: item.number, attempt: item.attempt, milliseconds: delay)
+        }
+        self.state.withLock { state in
+            if state.held[item.number] == item.attempt { state.held[item.number] = nil }
+            state.settlingCount += 1
+        }
+        // If this fails, the lease expires and the item is delivered again.
+        self.log.commit([
+            DataRequest(DataTransaction(operations: [operation])) { _ in self.state.withLock { $0.settlingCount -= 1 } }
+        ])
+        self.lease()
+    }
+}

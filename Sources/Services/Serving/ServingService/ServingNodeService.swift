@@ -1,0 +1,114 @@
+package import ClusterCore
+package import ClusterService
+package import CoreTypes
+internal import FoundationEssentials
+internal import Platform
+package import ServingCore
+internal import Synchronization
+internal import WireFormat
+
+extension ServiceKind {
+    /// The services of programs; the kind has no Raft group and only names their messages.
+    package static let serving = ServiceKind(name: "serving", machine: NoGroup.self)
+}
+
+/// Connects the ``ServiceHost`` of a node to those of the other nodes.
+///
+/// Isolation: any thread.
+package final class ServingNodeService: NodeService {
+    private enum Request: UInt8 {
+        case document
+        /// The successor's job and the name of the program follow.
+        case drain
+    }
+
+    package let host: ServiceHost
+    private let node: ClusterNode
+    private let jobName: @Sendable (UInt64) -> String
+    private let present = Mutex<[ReplicaID]>([])
+
+    private static let documentMilliseconds: Int64 = 2_000
+
+    package init(
+        node: ClusterNode,
+        id: ReplicaID,
+        allowsInsecure: Bool,
+        jobName: @escaping @Sendable (UInt64) -> String,
+        builtins: @escaping ServiceHost.Builtins
+    ) {
+        let transmit: CallDispatcher.Transmit = { message, number, isWanted in
+            node.post { node in
+                if let id = node.directory.nodes[number]?.id, isWanted() { node.tell(message, to: id, of: .serving) }
+            }
+        }
+        (self.node, self.jobName) = (node, jobName)
+        self.host = ServiceHost(itself: id.node, allowsInsecure: allowsInsecure, transmit: transmit, builtins: builtins)
+        self.host.reconcileSoon()
+        node.post { $0.attach(self, observing: nil, receiving: .serving) }
+    }
+
+    package func stop() { self.host.close() }
+
+    package func changed(_ members: [ClusterMember]) {
+        let present = members.filter(\.isPresent).map(\.id)
+        self.present.withLock { $0 = present }
+        let own = members.first { $0.id.node == self.host.itself }
+        self.host.setPeers(present.map(\.node).filter { $0 != self.host.itself }, advertisedHost: own?.host)
+    }
+
+    package func lostConnection(to node: ReplicaID, wereSent: Bool) {
+        self.host.calls.take(.lost(node.node, wereSent: wereSent))
+    }
+
+    package func received(_ message: [UInt8], from node: ReplicaID) {
+        if let message = ServiceMessage(message) { self.host.receive(message, from: node.node) }
+    }
+
+    package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
+        var reader = MessageReader(question)
+        switch (try? reader.read(UInt8.self)).flatMap(Request.init) {
+        case .document: answer((try? Array(JSONEncoder().encode(self.host.document(jobName: self.jobName)))) ?? [])
+        case .drain:
+            guard let job = try? reader.read(UInt64.self), let program = try? reader.readText() else {
+                return answer([])
+            }
+            self.host.drain(program, for: job) { answer([]) }
+        case nil: answer([])
+        }
+    }
+
+    package func count(into metrics: inout NodeMetrics) { self.host.count(into: &metrics) }
+
+    /// Describes the services of all nodes that answer in time.
+    package static func document(askedThrough node: ClusterNode) async -> ServicesDocument {
+        let present = await node.members.filter(\.isPresent).map(\.id)
+        let answers = await node.ask(
+            [Request.document.rawValue],
+            of: present,
+            .serving,
+            milliseconds: Self.documentMilliseconds
+        )
+        return answers.values.reduce(into: ServicesDocument()) { all, answer in
+            if let part = try? JSONDecoder().decode(ServicesDocument.self, from: Data(answer)) { all.add(part) }
+        }
+    }
+
+    /// Blocks until every node holds back new requests to a program, and has finished those in flight.
+    package func drain(_ program: String, for successor: UInt64) {
+        var writer = MessageWriter()
+        writer.write(Request.drain.rawValue)
+        writer.write(successor)
+        writer.write(program)
+        let (request, nodes) = (writer.bytes, self.present.withLock { $0 })
+        let left = Atomic(nodes.count)
+        let done = Wakeup()
+        self.node.post { own in
+            for node in nodes {
+                own.ask(request, of: node, .serving, milliseconds: ServiceHost.drainMilliseconds + 1_000) { _ in
+                    if left.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 { done.signal() }
+                }
+            }
+        }
+        if !nodes.isEmpty { done.wait(milliseconds: ServiceHost.drainMilliseconds + 2_000) }
+    }
+}

@@ -1,0 +1,146 @@
+internal import ActorsCore
+internal import ClusterService
+internal import DataCore
+internal import DataService
+internal import DequeModule
+internal import Engine
+internal import FluentSyntax
+internal import NIOCore
+internal import NIOPosix
+internal import Platform
+internal import Synchronization
+
+/// Linearizable reads of the transactional store for tasks; no thread waits for them.
+///
+/// Isolation: any thread.
+final class StoreReader: Sendable {
+    typealias Completion = @Sendable (CallOutcome) -> Void
+
+    private struct Read {
+        let key: DataKey
+        let deadline: Int64
+        let completion: Completion
+    }
+
+    private struct State {
+        /// One for each waiting task at most.
+        var waiting = Deque<Read>()
+        var queryCount = 0
+    }
+
+    private let log: any DataLog
+    private let state = Mutex(State())
+
+    /// Reads that arrive while this many queries are in flight share the next query.
+    private static let queryLimit = 2
+
+    /// The rows of one query, of up to 1 MiB each, must fit in one message.
+    private static let batchLimit = 48
+    private static let retryDelay = TimeAmount.milliseconds(50)
+
+    /// The bytes that `keys` and `scan-map` may collect for one task.
+    private static let scanBytesLimit = 64 << 20
+
+    init(_ log: any DataLog) { self.log = log }
+
+    func read(_ place: DataPlace, deadline: Int64, _ completion: @escaping Completion) {
+        self.add([Read(key: place.dataKey, deadline: deadline, completion: completion)], endsQuery: false)
+    }
+
+    private func add(_ reads: [Read], endsQuery: Bool) {
+        let batch = self.state.withLock { state -> [Read] in
+            state.waiting.append(contentsOf: reads)
+            if endsQuery { state.queryCount -= 1 }
+            let count = min(state.waiting.count, Self.batchLimit)
+            guard count > 0, state.queryCount < Self.queryLimit || count == Self.batchLimit else { return [] }
+            state.queryCount += 1
+            defer { state.waiting.removeFirst(count) }
+            return Array(state.waiting.prefix(count))
+        }
+        guard !batch.isEmpty else { return }
+        self.ask(.these(batch.map(\.key)), deadline: batch.reduce(.max) { min($0, $1.deadline) }, DataStore.theseRows) {
+            result in
+            self.add([], endsQuery: true)
+            for (index, read) in batch.enumerated() {
+                switch result {
+                case .success(let rows) where rows.count == batch.count: read.completion(.value(rows[index]?.value))
+                case .success: read.completion(.failure(DataCalls.unreadable))
+                case .failure(let code): read.completion(.failure(code))
+                }
+            }
+        }
+    }
+
+    /// Collects the pages of a map, and sorts them by key as the top level does.
+    func rows(
+        of map: String,
+        prefix: [UInt8],
+        hasValues: Bool,
+        deadline: Int64,
+        after earlier: [(key: DataKey, value: [UInt8])] = [],
+        _ completion: @escaping Completion
+    ) {
+        let query = DataQuery.rows(space: DataKey.space(ofMap: map), prefix: prefix, after: earlier.last?.key)
+        self.ask(query, deadline: deadline, DataStore.rows) { result in
+            guard case .success(let page) = result else { return result.failure.map { completion(.failure($0)) } ?? () }
+            let found = earlier + page.elements.map { (key: $0.key, value: hasValues ? $0.row.value : []) }
+            guard found.reduce(0, { $0 + $1.key.key.count + $1.value.count + 64 }) <= Self.scanBytesLimit else {
+                let message =
+                    "\(map) has more than \(Self.scanBytesLimit >> 20) MiB to list; use scan-map with a prefix"
+                return completion(.failure(.host(message: message)))
+            }
+            guard !page.isLast, !page.elements.isEmpty else {
+                return completion(Self.outcome(of: found, hasValues: hasValues))
+            }
+            // A local log answers at once, and the pages must not nest on the stack.
+            MultiThreadedEventLoopGroup.singleton.next().execute {
+                self.rows(of: map, prefix: prefix, hasValues: hasValues, deadline: deadline, after: found, completion)
+            }
+        }
+    }
+
+    private static func outcome(of rows: [(key: DataKey, value: [UInt8])], hasValues: Bool) -> CallOutcome {
+        .built { arena throws(EvaluationError.Code) in
+            var values: [Value] = []
+            for row in rows.sorted(by: { $0.key < $1.key }) {
+                let key = try ValueCodec.value(of: Array(row.key.key), in: &arena)
+                values.append(hasValues ? try arena.list([key, try ValueCodec.value(of: row.value, in: &arena)]) : key)
+            }
+            return try arena.list(values)
+        }
+    }
+
+    /// Answers with the version after which a watch starts.
+    func currentVersion(deadline: Int64, _ completion: @escaping Completion) {
+        self.ask(.changes(space: "", after: .max), deadline: deadline, MapChanges.init) { result in
+            switch result {
+            case .success(let answer): completion(.changes([], through: answer.through))
+            case .failure(let code): completion(.failure(code))
+            }
+        }
+    }
+
+    /// Retries a query after a transient error, until the deadline.
+    private func ask<Answer>(
+        _ query: DataQuery,
+        deadline: Int64,
+        _ decode: @escaping @Sendable ([UInt8]) throws -> Answer,
+        _ completion: @escaping @Sendable (Result<Answer, EvaluationError.Code>) -> Void
+    ) {
+        self.log.ask(query) { result in
+            switch result {
+            case .success(let bytes):
+                completion((try? decode(bytes)).map { .success($0) } ?? .failure(DataCalls.unreadable))
+            case .failure(let error) where error.isTransient && SystemMonotonicClock().milliseconds < deadline:
+                MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: Self.retryDelay) {
+                    self.ask(query, deadline: deadline, decode, completion)
+                }
+            case .failure(let error): completion(.failure(.host(message: error.description)))
+            }
+        }
+    }
+}
+
+extension Result {
+    fileprivate var failure: Failure? { if case .failure(let failure) = self { failure } else { nil } }
+}
