@@ -10,6 +10,7 @@ internal import JobManagement
 internal import JobsCore
 package import ProgramRuntime
 internal import RaftKV
+package import ServingService
 internal import Synchronization
 package import Telemetry
 
@@ -35,6 +36,7 @@ package final class HostedServices: Sendable {
     private static let entries: [Entry] = [
         Entry(kind: .raftKV) { _, _ in nil },
         Entry(kind: .data) { host, _ in host.data },
+        Entry(kind: .serving) { host, id in host.startServing(as: id) },
         Entry(kind: nil) { host, _ in try host.startActors() },
         Entry(kind: .jobs) { host, id in try host.startJobs(as: id) },
     ]
@@ -94,11 +96,26 @@ package final class HostedServices: Sendable {
         self.running.withLock { $0.compactMap { $0 as? Service }.first }
     }
 
+    /// Nil until the services have started.
+    package var serving: ServingNodeService? { self.service(ServingNodeService.self) }
+
+    private func startServing(as id: ReplicaID) -> ServingNodeService {
+        ServingNodeService(
+            node: self.node,
+            id: id,
+            allowsInsecure: self.runtime.allowsInsecureServices,
+            jobName: { JobName.text(of: $0) },
+            builtins: ExternalBuiltins(node: self.node).perform
+        )
+    }
+
     private func startActors() throws -> ActorNodeService {
-        try ActorNodeService(
+        guard let serving = self.serving else { preconditionFailure("the list starts serving before actors") }
+        return try ActorNodeService(
             node: self.node,
             data: self.data,
             recorder: self.traces.recorder,
+            tasks: serving.host,
             compile: { [checking = self.runtime.checking] in
                 try $0.compiled(checking: checking, timeZones: ProgramTimeZones.load)
             },
@@ -114,7 +131,7 @@ package final class HostedServices: Sendable {
         return try JobManager(
             node: self.node,
             id: id,
-            runner: NodeProgramRunner(node: self.node, data: self.data, runtime: self.runtime),
+            runner: NodeProgramRunner(node: self.node, data: self.data, runtime: self.runtime, serving: self.serving),
             logs: self.logs,
             traces: self.traces,
             openJobsChanged: { actors?.follow($0) }

@@ -8,12 +8,14 @@ internal import JobManagement
 internal import JobPlan
 internal import JobsCore
 internal import ProgramRuntime
+internal import ServingService
 
 /// Evaluates the programs that are submitted to a node, and connects them to the node's services.
 struct NodeProgramRunner: ProgramRunner {
     let node: ClusterNode
     let data: any DataLog
     let runtime: RuntimeConfiguration
+    let serving: ServingNodeService?
 
     func connectors(for parameters: [String: String]) -> any ConnectorResolver { self.runtime.connectors(parameters) }
 
@@ -44,6 +46,7 @@ struct NodeProgramRunner: ProgramRunner {
         options.trace = attempt.trace
         options.ownOutputs = attempt.ownOutputs
         options.access = NodeAccess(node: self.node)
+        options.serving = self.serving
         options.data = self.data
         options.actors = .cluster(self.actors(of: attempt))
         return LocalProgram(program, connectors: connectors, options: options, observer: observer)

@@ -7,6 +7,7 @@ internal import Environment
 internal import FoundationEssentials
 internal import Platform
 package import ProgramRuntime
+internal import ServingService
 internal import Synchronization
 internal import Telemetry
 
@@ -28,6 +29,7 @@ package struct ProgramNodes: ClusterJoining {
 final class ProgramNode: ClusterMembership {
     let access: any ClusterAccess
     let data: any DataLog
+    var serving: ServingNodeService? { self.services.serving }
     private let node: ClusterNode
     private let services: HostedServices
     private let directory: String

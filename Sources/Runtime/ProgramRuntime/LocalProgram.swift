@@ -35,6 +35,7 @@ package final class LocalProgram: RunnableProgram {
     package func run() -> RunOutcome {
         let outcome = self.evaluate(runs: true)
         defer {
+            self.context.services.close()
             self.context.data.close()
             self.context.membership.end()
         }

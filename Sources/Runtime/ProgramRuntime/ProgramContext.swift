@@ -24,6 +24,7 @@ final class ProgramContext: Sendable {
     let membership: ProgramMembership
     let data: ProgramStorage
     let actors: ProgramActors
+    let services = ProgramServing()
 
     /// The same for all jobs of the program, wherever they run.
     let timeZones: TimeZones

@@ -138,7 +138,8 @@ struct ProgramEvaluation: ~Copyable {
         } catch let error as CompilationError {
             throw .refused([error.diagnostic])
         } catch let code as EvaluationError.Code {
-            if code != .cancelled { throw .failed("can't run the program's actors: \(code.message)") }
+            let subject = self.program.definesServices ? "cannot start the program" : "can't run the program's actors"
+            if code != .cancelled { throw .failed("\(subject): \(code.message)") }
         } catch {
             throw .failed("can't run the program's actors: \(error)")
         }

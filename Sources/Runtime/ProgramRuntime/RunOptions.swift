@@ -3,6 +3,7 @@ package import Environment
 package import JobExecution
 package import JobsCore
 internal import Platform
+package import ServingService
 package import Telemetry
 
 /// How a program is to be run in this process: what the command line says.
@@ -42,6 +43,12 @@ package struct RunOptions: Sendable {
 
     /// The exact data of that cluster; nil: the program has its own.
     package var data: (any DataLog)?
+
+    /// The services of the node that the program runs on; nil if it runs on none.
+    package var serving: ServingNodeService?
+
+    /// Whether a service without `:tls` may listen beyond the loopback interface, if the program has no node.
+    package var allowsInsecureServices = false
 
     /// Whether that cluster runs the program's jobs, not this process.
     package var submitsJobs = false

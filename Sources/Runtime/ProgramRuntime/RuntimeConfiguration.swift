@@ -8,6 +8,9 @@ package struct RuntimeConfiguration: Sendable {
     package var connectors: @Sendable (_ parameters: [String: String]) -> any ConnectorResolver
     package var checking: any ConnectorChecking & Sendable
 
+    /// Whether a service without `:tls` may listen beyond the loopback interface.
+    package var allowsInsecureServices = false
+
     package init(
         connectors: @escaping @Sendable ([String: String]) -> any ConnectorResolver,
         checking: any ConnectorChecking & Sendable

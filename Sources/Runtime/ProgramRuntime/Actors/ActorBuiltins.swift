@@ -92,6 +92,20 @@ struct ActorBuiltins {
         return arguments[0]
     }
 
+    /// Notes a service, a health check or a consumer, which start together with the actors.
+    mutating func defineTasks(
+        _ builtin: Builtin,
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        let name = self.define(builtin, arguments, at: range)
+        guard builtin == .defineService else { return builtin == .consume ? .nil : name }
+        do { return try ServiceValues.handle(of: name.text.string, in: &arena) } catch {
+            throw EvaluationError(error, at: range)
+        }
+    }
+
     // MARK: Actors
 
     private mutating func spawn(

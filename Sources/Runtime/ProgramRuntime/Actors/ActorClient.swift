@@ -29,6 +29,7 @@ final class ActorClient: DataFollower {
 
     /// Whether nobody but the program and its actors writes to the log.
     private let isAlone: Bool
+    private let services: ProgramServing
     private let state = Mutex(State())
     private let progress = Wakeup()
 
@@ -36,8 +37,8 @@ final class ActorClient: DataFollower {
     private static let lookMilliseconds: Int64 = 64
     static let lateSeconds = 20
 
-    init(program: String, writer: JournalWriter, isAlone: Bool) {
-        (self.program, self.writer, self.isAlone) = (program, writer, isAlone)
+    init(program: String, writer: JournalWriter, isAlone: Bool, services: ProgramServing) {
+        (self.program, self.writer, self.isAlone, self.services) = (program, writer, isAlone, services)
         writer.log.add(self)
     }
 
@@ -123,7 +124,7 @@ final class ActorClient: DataFollower {
         // Letters pass between the log and memory: that has rested all the time in which the log was found empty.
         let transients = self.transients
         let rest = transients?.rest
-        guard transients == nil || rest != nil else { return false }
+        guard transients == nil || rest != nil, self.services.isIdle else { return false }
         let isEmpty = calls.log.look { $0.changes.newest >= version && !$0.hasAnyItems(in: space) } ?? false
         return isEmpty && transients?.rest == rest
     }

@@ -8,6 +8,7 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
 internal import Platform
+internal import ServingService
 
 /// Has the nodes of a cluster run the actors of a program: they follow a row that names a job, for as long as that is open.
 struct ActorPublication {
@@ -39,18 +40,23 @@ struct ActorPublication {
     }
 
     /// For a job; where it is run again, the nodes have its actors already.
-    func publish(_ program: ActorProgram, for cluster: ClusterActors) throws(EvaluationError.Code) {
+    func publish(
+        _ program: ActorProgram,
+        for cluster: ClusterActors,
+        serving: ServingNodeService? = nil
+    ) throws(EvaluationError.Code) {
         var program = program
         program.job = cluster.job
         let content = program.encoded
         guard content.count <= DataStore.valueBytesLimit else {
             throw .host(message: "the program has \(content.count) bytes, and \(DataStore.valueBytesLimit) are allowed")
         }
+        try self.checkServiceNames(of: program, cluster)
         while true {
             let row = try self.calls.row(self.key)
             if let known = row.flatMap({ try? ActorProgram($0.value) }) {
                 if known.job == cluster.job, known.includes(program) { return }
-                if known.job != cluster.job { try self.succeed(known, with: program, cluster) }
+                if known.job != cluster.job { try self.succeed(known, with: program, cluster, serving) }
             }
             let transaction = DataTransaction(
                 reads: [DataTransaction.Read(self.key, version: row?.version ?? 0)],
@@ -64,11 +70,28 @@ struct ActorPublication {
         }
     }
 
+    /// Refuses a service whose name another running program has.
+    private func checkServiceNames(of program: ActorProgram, _ cluster: ClusterActors) throws(EvaluationError.Code) {
+        guard !program.services.isEmpty else { return }
+        for (key, row) in try self.calls.rows(in: ActorProgram.space) where key != self.key {
+            guard let other = try? ActorProgram(row.value),
+                let name = other.services.first(where: program.services.contains),
+                cluster.isOpen(other.job)
+            else { continue }
+            let (owner, job) = (String(decoding: key.key, as: UTF8.self), JobName.text(of: other.job))
+            throw .host(
+                message:
+                    "the service \(name) is already defined by \(owner) (\(job)); cancel that job, or choose another name"
+            )
+        }
+    }
+
     /// Ends the job that has the actors, if this one may and can go on with their states.
     private func succeed(
         _ old: ActorProgram,
         with new: ActorProgram,
-        _ cluster: ClusterActors
+        _ cluster: ClusterActors,
+        _ serving: ServingNodeService?
     ) throws(EvaluationError.Code) {
         let isOpen = cluster.isOpen(old.job)
         // A run that is about to be cancelled doesn't end the job that has replaced it.
@@ -86,6 +109,9 @@ struct ActorPublication {
                 }
             }
             if let objection { throw .host(message: objection) }
+        }
+        if isOpen, old.outlines.contains(where: { $0.name == CompiledTasks.typeName }) {
+            serving?.drain(self.name, for: new.job)
         }
         // First: whoever runs this program again finds that it has ended.
         if isOpen { cluster.replace?(old.job) }

@@ -9,6 +9,7 @@ internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
 internal import Platform
+internal import ServingService
 internal import Synchronization
 internal import Telemetry
 internal import WireFormat
@@ -29,6 +30,9 @@ final class ProgramActors: Sendable {
 
         /// Whether they end with this run.
         var isHosting = false
+
+        /// How often ``system`` has been given more definitions.
+        var revision: Int64 = 0
     }
 
     /// The name that its actors have.
@@ -45,7 +49,12 @@ final class ProgramActors: Sendable {
     /// For whoever writes to actors, also to those of other programs.
     func client(in context: ProgramContext) throws(EvaluationError.Code) -> ActorClient {
         if let client = self.running.withLock({ $0.client }) { return client }
-        let client = ActorClient(program: self.program, writer: try context.openData(), isAlone: context.hasOwnData)
+        let client = ActorClient(
+            program: self.program,
+            writer: try context.openData(),
+            isAlone: context.hasOwnData,
+            services: context.services
+        )
         self.running.withLock { $0.client = client }
         return client
     }
@@ -70,12 +79,17 @@ final class ProgramActors: Sendable {
             running.types = actors.types
             return running.system
         }
-        if let system { return try self.run(actors, in: system, for: client) }
+        if let system { return try self.run(actors, in: system, for: client, in: context) }
         if case .simulated(let log) = context.options.actors {
             return log.use(actors, of: self.program, limits: Self.limits(in: context))
         }
         if case .process = context.options.actors, context.hasOwnData || context.membership.access == nil {
-            return try self.run(actors, in: self.startSystem(on: client.writer.log, in: context), for: client)
+            return try self.run(
+                actors,
+                in: self.startSystem(on: client.writer.log, in: context),
+                for: client,
+                in: context
+            )
         }
         let program = try ActorProgram(
             definitions,
@@ -88,24 +102,54 @@ final class ProgramActors: Sendable {
         try self.publish(program, in: context)
     }
 
-    private func run(_ actors: CompiledActors, in system: ActorSystem, for client: ActorClient) throws {
+    private func run(
+        _ actors: CompiledActors,
+        in system: ActorSystem,
+        for client: ActorClient,
+        in context: ProgramContext
+    ) throws {
         try system.use(actors)
         if let transients = system.transients { client.use(transients, actors.types) }
+        let revision = self.running.withLock { running in
+            running.revision += 1
+            return running.revision
+        }
+        system.deploy(from: context.source, job: 0, revision: revision)
+        try context.services.waitUntilStarted(
+            actors.tasks.services.map(\.name),
+            job: 0,
+            revision: revision,
+            in: context
+        )
     }
 
     /// Has the nodes of the program's cluster run actors.
     func publish(_ program: ActorProgram, in context: ProgramContext) throws {
         let publication = try ActorPublication(self.program, by: context.calls(try self.client(in: context).writer))
         if case .cluster(let cluster) = context.options.actors {
-            try publication.publish(program, for: cluster)
+            try publication.publish(program, for: cluster, serving: context.options.serving)
+            try context.services.waitUntilStarted(
+                program.services,
+                job: cluster.job,
+                revision: program.revision,
+                in: context
+            )
             // Supervisors alone have nothing to do.
             self.running.withLock { $0.isHosting = !program.outlines.isEmpty }
-            context.observer.actorsRun(program.outlines.map(\.name))
+            context.observer.actorsRun(
+                program.outlines.map(\.name).filter { $0 != CompiledTasks.typeName } + program.services
+            )
         } else if let access = context.membership.access, !program.outlines.isEmpty {
             let before = self.running.withLock { $0.job }
             let replaces = context.options.replacesActors && before == nil
             let job = try publication.submit(program, to: access, replaces: replaces, in: context)
             self.running.withLock { $0.job = job }
+            try context.services.waitUntilStarted(
+                program.services,
+                job: JobName.number(of: job) ?? 0,
+                revision: program.revision,
+                in: context
+            )
             guard job != before else { return }
             context.observer.log(.info, "\(job) runs the actors of \(self.program), until it is cancelled")
         }
@@ -124,6 +168,7 @@ final class ProgramActors: Sendable {
         var surroundings = ActorSurroundings { [observer = context.observer] in observer.tell($0) }
         surroundings.recorder = context.options.trace?.recorder
         surroundings.directory = context.data.directory
+        surroundings.environment = context.services.services(in: context)
         let system = try ActorSystem(
             program: self.program,
             log: log,
@@ -150,6 +195,7 @@ final class ProgramActors: Sendable {
     func finish(_ context: ProgramContext, hasFailed: Bool) {
         let running = self.running.withLock { $0 }
         defer {
+            context.services.drain(self.program)
             running.system?.close()
             running.client?.close()
         }

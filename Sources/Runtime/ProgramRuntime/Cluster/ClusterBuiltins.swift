@@ -25,13 +25,12 @@ struct ClusterBuiltins {
     ) throws(EvaluationError) -> Value {
         switch builtin {
         case .clusterJoin: return try self.join(arguments, at: range)
-        case .clusterNodes: return try self.value(of: try self.upNodes(at: range), in: &arena, at: range)
-        case .clusterNodeCount: return Value(Int64(try self.upNodes(at: range).count))
-        case .clusterSelf:
-            let status = try self.status(at: range)
-            return try self.value(of: status.nodes.first { $0.id == status.node }, in: &arena, at: range)
-        case .clusterLeader:
-            return try self.value(of: try self.status(at: range).nodes.first(where: \.leads), in: &arena, at: range)
+        case .clusterNodes, .clusterNodeCount, .clusterSelf, .clusterLeader:
+            return try self.value(
+                ofJSON: Self.json(answering: builtin, from: try self.status(at: range)),
+                in: &arena,
+                at: range
+            )
         case .clusterOnNodeJoin, .clusterOnNodeLeave:
             // Nobody comes or goes.
             if self.context.isClusterOfOne { return .nil }
@@ -57,8 +56,14 @@ struct ClusterBuiltins {
         return try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }
     }
 
-    private func upNodes(at range: SourceRange) throws(EvaluationError) -> [NodeStatus.Node] {
-        try self.status(at: range).nodes.filter(\.isUp)
+    /// The value of `cluster:nodes`, `cluster:node-count`, `cluster:self` or `cluster:leader`.
+    static func json(answering builtin: Builtin, from status: NodeStatus) -> [UInt8] {
+        switch builtin {
+        case .clusterNodes: self.json(status.nodes.filter(\.isUp))
+        case .clusterNodeCount: self.json(status.nodes.count(where: \.isUp))
+        case .clusterSelf: self.json(status.nodes.first { $0.id == status.node })
+        default: self.json(status.nodes.first(where: \.leads))
+        }
     }
 
     /// Sees who has come and gone, where the program wants to hear of that.

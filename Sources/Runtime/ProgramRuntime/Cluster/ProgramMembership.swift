@@ -1,5 +1,6 @@
 package import ClusterService
 package import DataService
+package import ServingService
 internal import Synchronization
 
 /// A program's place in a cluster that it has joined.
@@ -8,6 +9,7 @@ package protocol ClusterMembership: Sendable {
 
     /// The exact data of the cluster.
     var data: any DataLog { get }
+    var serving: ServingNodeService? { get }
     func leave()
 }
 
@@ -33,6 +35,9 @@ final class ProgramMembership: Sendable {
     /// The exact data of the cluster that was joined.
     var data: (any DataLog)? { self.joined.withLock { $0?.data } }
 
+    /// The services of the node with which the program has joined.
+    var serving: ServingNodeService? { self.joined.withLock { $0?.serving } }
+
     /// - Throws: It is a member already, or can't be one.
     func join(_ make: () throws(ClusterError) -> any ClusterMembership) throws(ClusterError) {
         guard self.joined.withLock({ $0 == nil }) else {
@@ -44,4 +49,8 @@ final class ProgramMembership: Sendable {
 
     /// Leaves the cluster that was joined.
     func end() { self.joined.withLock { $0.take() }?.leave() }
+}
+
+extension ClusterMembership {
+    package var serving: ServingNodeService? { nil }
 }

@@ -42,7 +42,7 @@ struct CallNote {
         static let end = Fingerprint(hash: 0)
     }
 
-    private enum Tag: UInt8 { case value, lastArgument, invalidArgument, typeMismatch, otherFailure }
+    private enum Tag: UInt8 { case value, lastArgument, invalidArgument, typeMismatch, otherFailure, call = 6 }
 
     let call: Fingerprint
     let outcome: Outcome
@@ -59,6 +59,8 @@ struct CallNote {
             case .failure(.invalidArgument(let operation, let reason)): (.invalidArgument, [operation, reason])
             case .failure(.typeMismatch(let operation, let expected, let found)):
                 (.typeMismatch, [operation, expected, found])
+            case .failure(.call(let failure)):
+                (.call, [failure.kind.rawValue, failure.message, failure.retryAfterMilliseconds.map { "\($0)" } ?? ""])
             case .failure(let code): (.otherFailure, [code.message])
             }
         writer.write(tag.rawValue)
@@ -80,6 +82,14 @@ struct CallNote {
                 try .typeMismatch(operation: reader.readText(), expected: reader.readText(), found: reader.readText())
             )
         case .otherFailure: self.outcome = .failure(.host(message: try reader.readText()))
+        case .call:
+            let (kind, message, delay) = try (reader.readText(), reader.readText(), reader.readText())
+            let failure = CallFailure(
+                CallFailure.Kind(rawValue: kind) ?? .failed,
+                message,
+                retryAfterMilliseconds: Int64(delay)
+            )
+            self.outcome = .failure(.call(failure))
         case nil: throw .invalid("a note", offset: 4)
         }
     }

@@ -23,6 +23,7 @@ struct ProgramHost: ~Copyable, MachineHost {
     var cluster: ClusterBuiltins
     var actors: ActorBuiltins
     var data: DataBuiltins
+    private var services: ServiceBuiltins
 
     init(context: ProgramContext, isPlanning: Bool) {
         self.context = context
@@ -33,6 +34,7 @@ struct ProgramHost: ~Copyable, MachineHost {
         self.cluster = ClusterBuiltins(context: context, handles: self.handles)
         self.actors = ActorBuiltins(context: context, journal: self.journal)
         self.data = DataBuiltins(context: context, handles: self.handles, journal: self.journal)
+        self.services = ServiceBuiltins(context: context, journal: self.journal)
     }
 
     mutating func perform(
@@ -46,6 +48,7 @@ struct ProgramHost: ~Copyable, MachineHost {
         {
             return value
         }
+        if builtin.isServiceValue { return try unsafe ServiceValues.perform(builtin, arguments, at: range, in: &arena) }
         let arguments = unsafe Array(arguments)
         if self.isPlanning, builtin.handler == .output { return .nil }
         try self.checkMayPerform(builtin, at: range)
@@ -71,6 +74,9 @@ struct ProgramHost: ~Copyable, MachineHost {
         case .jobs: return try self.jobs.perform(builtin, arguments, at: range, in: &arena)
         case .cluster: return try self.cluster.perform(builtin, arguments, at: range, in: &arena)
         case .actors: return try self.actors.perform(builtin, arguments, at: range, in: &arena)
+        case .services where builtin.effects.contains(.defines):
+            return try self.actors.defineTasks(builtin, arguments, at: range, in: &arena)
+        case .services: return try self.services.perform(builtin, arguments, at: range, in: &arena)
         case .store, .mapLookup: return try self.data.perform(builtin, arguments, at: range, in: &arena)
         case .pure, .machine, .operator, .transaction: throw builtin.unavailableAtTopLevel(at: range)
         }
