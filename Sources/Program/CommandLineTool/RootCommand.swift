@@ -34,7 +34,7 @@ struct RootCommand: ParsableCommand {
             SavepointCommand.self, WhyCommand.self, HistoryCommand.self, NodeCommand.self,
             NodesCommand.self, EvalCommand.self, SubmitCommand.self, JobsCommand.self, JobCommand.self,
             CancelCommand.self, ResultsCommand.self, LogsCommand.self, TraceCommand.self, RescaleCommand.self,
-            ActorsCommand.self, ActorCommand.self, ExactDataCommand.self,
+            ActorsCommand.self, ActorCommand.self, ServicesCommand.self, ExactDataCommand.self,
             ClusterCommand.self, ConfigCommand.self, CompletionCommand.self, ManualCommand.self, WorkerCommand.self,
         ]
     )

@@ -16,6 +16,7 @@ struct DashboardRoutes {
             File(path: "/", type: "text/html; charset=utf-8", bytes: WebAsset.bytes(of: "dashboard.html")),
             File(path: "/dashboard.css", type: "text/css; charset=utf-8", bytes: WebAsset.bytes(of: "dashboard.css")),
             File(path: "/dashboard.js", type: Self.script, bytes: WebAsset.bytes(of: "dashboard.js")),
+            File(path: "/services.js", type: Self.script, bytes: WebAsset.bytes(of: "services.js")),
             File(path: "/actors.js", type: Self.script, bytes: WebAsset.bytes(of: "actors.js")),
             File(path: "/batches.js", type: Self.script, bytes: WebAsset.bytes(of: "batches.js")),
             File(path: "/elements.js", type: Self.script, bytes: WebAsset.bytes(of: "elements.js")),

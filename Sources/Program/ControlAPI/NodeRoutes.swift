@@ -1,5 +1,7 @@
 import ClusterService
 import Hummingbird
+import ServingCore
+import ServingService
 
 /// How a node and its cluster are.
 struct NodeRoutes {
@@ -14,6 +16,9 @@ struct NodeRoutes {
             }
             try await self.node.remove(number)
             return try Response.json(await self.node.status)
+        }
+        router.get("/v1/services") { _, _ in
+            try Response.json(await ServingNodeService.document(askedThrough: self.node))
         }
         router.get("/openapi.json") { _, _ in
             let body = ResponseBody(byteBuffer: .init(bytes: WebAsset.bytes(of: "openapi.json")))

@@ -3,6 +3,7 @@ import FoundationEssentials
 import HTTPTypes
 import NIOCore
 import NIOHTTP1
+import ServingService
 
 /// Answers plain requests for keys on the event loop of their connection; all others go on to the router.
 ///

@@ -38,6 +38,9 @@ static const unsigned char lists_js[] = {
 static const unsigned char node_js[] = {
 #embed "Dashboard/node.js"
 };
+static const unsigned char services_js[] = {
+#embed "Dashboard/services.js"
+};
 static const unsigned char streams_js[] = {
 #embed "Dashboard/streams.js"
 };
@@ -64,6 +67,7 @@ static const struct {
     {"job.js", job_js, sizeof job_js},
     {"lists.js", lists_js, sizeof lists_js},
     {"node.js", node_js, sizeof node_js},
+    {"services.js", services_js, sizeof services_js},
     {"streams.js", streams_js, sizeof streams_js},
     {"submit.js", submit_js, sizeof submit_js},
     {"trace.js", trace_js, sizeof trace_js},

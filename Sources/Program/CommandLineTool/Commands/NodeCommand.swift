@@ -194,8 +194,9 @@ struct NodeCommand: ToolCommand {
             console.note("\(Timestamp.text(SystemWallClock().millisecondsSince1970))  \($0)")
         }
         access.log = log
-        let run = NodeProcess(configuration: configuration, runtime: Self.runtime, http: http, access: access, log: log)
-        {
+        var runtime = Self.runtime
+        runtime.allowsInsecureServices = self.insecure
+        let run = NodeProcess(configuration: configuration, runtime: runtime, http: http, access: access, log: log) {
             line in
             console.write(line)
             console.flush()

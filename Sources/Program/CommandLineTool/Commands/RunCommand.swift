@@ -74,6 +74,9 @@ struct RunCommand: ToolCommand {
     )
     var processes: Int?
 
+    @Flag(help: "Let services listen on other interfaces than loopback without :tls.")
+    var insecure = false
+
     @OptionGroup(title: "Streams") var streaming: StreamingArguments
 
     @OptionGroup(title: "Trying out") var development: DevelopmentOptions
@@ -116,7 +119,9 @@ struct RunCommand: ToolCommand {
         options.settings.checkpointInterval = self.streaming.checkpointInterval
         options.settings.untilIdle = self.streaming.untilIdle
         options.streaming = self.streaming.options
-        options.joining = ProgramNodes(runtime: NodeCommand.runtime)
+        var runtime = NodeCommand.runtime
+        (runtime.allowsInsecureServices, options.allowsInsecureServices) = (self.insecure, self.insecure)
+        options.joining = ProgramNodes(runtime: runtime)
         if let steps = self.stepLimit { options.recordSteps = steps }
         if let bytes = self.recordMemory { options.recordMemoryBytes = Int(bytes) }
         return options

@@ -5,6 +5,7 @@ import Environment
 import JobPlan
 import JobsCore
 import Platform
+import ServingCore
 import Storage
 import WireFormat
 
@@ -21,14 +22,15 @@ struct WhyCommand: ToolCommand {
               weir why state
               weir why state/clickstream --json
               weir why job-12
+              weir why payment-api
 
             Of the batch jobs of a cluster it says what they wait for, and how evenly their records are \
-            spread over subtasks.
+            spread over subtasks. For a service it explains failing health checks and open circuits.
             """
     )
 
     @Argument(
-        help: "What --state named, the directory of one stream below it, or a job of a cluster as weir jobs lists it.",
+        help: "What --state named, the directory of one stream below it, a job as weir jobs lists it, or a service.",
         completion: JobCompletion.kindOrDirectory
     )
     var place: String
@@ -37,6 +39,11 @@ struct WhyCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         if ServerOptions.isJob(self.place) { return self.askCluster(console) }
+        if (try? LocalDisk().list(self.place))?.isEmpty != false,
+            self.showServices({ $0.jobs(running: self.place) }, console)
+        {
+            return .done
+        }
         do {
             let found = try self.statuses()
             guard !found.isEmpty else {
@@ -82,8 +89,22 @@ struct WhyCommand: ToolCommand {
                 console.write(self.options.json ? report.json : report.text)
             }
             self.showActors(of: job.program, console)
+            _ = self.showServices({ _ in [job.id] }, console)
             return .done
         }
+    }
+
+    /// Describes the services, health checks and circuit breakers of some jobs; returns false if there are none.
+    private func showServices(_ jobs: (ServicesReport) -> Set<String>, _ console: Console) -> Bool {
+        // A node of an older version has no such route.
+        guard let (document, text) = try? self.options.answer(.get, "/v1/services", as: ServicesDocument.self) else {
+            return false
+        }
+        let report = ServicesReport(document)
+        let lines = report.restricted(to: jobs(report)).verdicts
+        guard !lines.isEmpty else { return false }
+        if self.options.json { console.write(text: text) } else { for line in lines { console.write("  \(line)") } }
+        return true
     }
 
     /// Says what waits for the actors of a program, and what they didn't take; nothing where it has none.

@@ -62,7 +62,8 @@ struct ActorSurvey: Sendable {
     private static func outlines(in store: DataStore) -> [String: [ActorOutline]] {
         var outlines: [String: [ActorOutline]] = [:]
         for key in store.keys(in: ActorProgram.space, prefix: []) {
-            let found = store[key].flatMap { try? ActorProgram($0.value) }?.outlines ?? []
+            let all = store[key].flatMap { try? ActorProgram($0.value) }?.outlines ?? []
+            let found = all.filter { $0.name != CompiledTasks.typeName }
             if !found.isEmpty { outlines[String(decoding: key.key, as: UTF8.self)] = found }
         }
         return outlines

@@ -5,11 +5,15 @@ import { counted, h, patch, span } from "./elements.js";
 import { followLogs, jobView } from "./job.js";
 import { jobsView, nodesView } from "./lists.js";
 import {
-  Watch, askForJob, known, learnActor, learnActors, learnCluster, learnData, learnHistory, learnJobs, learnLoads, token,
+  Watch, askForJob, known, learnActor, learnActors, learnCluster, learnData, learnHistory, learnJobs, learnLoads,
+  learnServices, token,
 } from "./node.js";
+import { servicesView } from "./services.js";
 import { submitView } from "./submit.js";
 
-const VIEWS = [["jobs", "Jobs"], ["actors", "Actors"], ["data", "Data"], ["nodes", "Nodes"], ["submit", "Submit"]];
+const VIEWS = [
+  ["jobs", "Jobs"], ["services", "Services"], ["actors", "Actors"], ["data", "Data"], ["nodes", "Nodes"], ["submit", "Submit"],
+];
 
 /** The list that each view of one thing belongs to. */
 const LISTS = { job: "jobs", actor: "actors" };
@@ -55,6 +59,7 @@ async function learn() {
   if (name === "nodes") await learnLoads();
   if (name === "actors") await learnActors();
   if (name === "actor") await learnActor(...parts);
+  if (name === "services") await learnServices();
   if (name === "data") await learnData();
   if (name !== "job") return;
   const job = await askForJob(id);
@@ -93,7 +98,8 @@ function draw() {
             : name === "actors" ? actorsView()
               : name === "actor" ? actorView(parts, page)
                 : name === "data" ? dataView()
-                  : jobsView(page))]);
+                  : name === "services" ? servicesView()
+                    : jobsView(page))]);
   const title = parts ? parts.at(-1) : VIEWS.find(([target]) => target === name)[1];
   if (document.title !== `${title} – Weir`) document.title = `${title} – Weir`;
   drawCluster();

@@ -30,6 +30,8 @@ export const known = {
   loads: null,
   /** How the actors of all programs are doing. */
   actors: null,
+  /** The instances, health checks and circuit breakers of all nodes. */
+  services: null,
   /** The newest actor, or type of actors, that was looked at, with its address. */
   actor: null,
   /** The sizes of maps, queues and whatever else programs keep. */
@@ -161,6 +163,10 @@ async function askForData(path) {
 
 export async function learnActors() {
   known.actors = await askForData("/v1/actors");
+}
+
+export async function learnServices() {
+  known.services = await ask("GET", "/v1/services");
 }
 
 export async function learnData() {
