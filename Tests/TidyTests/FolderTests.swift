@@ -20,6 +20,8 @@ import Testing
 
         #expect(SourceFile.exists("\(folder)/README.md"))
         let program = try #require(try SourceFile.text(of: "\(folder)/job.fl"))
+        // A service has no result to compare; a script of its own checks it.
+        guard !program.contains("(define-service") else { return }
         // Actors get messages, and read no files.
         let hasInput = try SourceFile.paths(in: ["\(folder)/input"]).isEmpty == false
         #expect(hasInput || program.contains("define-distributed-actor"))
