@@ -92,6 +92,17 @@ test-target: setup ## The tests of one target, built incrementally and unoptimis
 		--disable-build-manifest-caching
 	$(call TEST,.build-target/debug)
 
+.PHONY: demo-shop test-services bench-services
+demo-shop: build ## The shop of jobs/shop on three nodes, under load (SHOP='--kills 5' kills nodes and checks the books)
+	@scripts/demo-shop $(WEIR) $(SHOP)
+
+test-services: build test-broker ## Services and the specification's programs through the binary (FILTER=CircuitBreakers)
+	scripts/test-services $(WEIR) $(if $(FILTER),-k '$(FILTER)')
+
+bench-services: build ## Services against nginx, Node, etcd and Erlang (FILTER=requests for some rows)
+	@scripts/setup --bench-cluster
+	scripts/bench-services $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
+
 demo-stream: build test-broker ## Clickstream between two topics of a broker: events made, windows written, time behind
 	scripts/demo-stream $(WEIR)
 
@@ -120,6 +131,7 @@ verify-full: verify-common $(PARTS:%=verify-part-%) ## All tests and all long ch
 
 verify-common: lint layers test
 	scripts/test-jobs $(WEIR)
+	scripts/test-services $(WEIR)
 	scripts/check-released $(WEIR)
 	scripts/check-offers $(WEIR)
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR))
@@ -135,6 +147,7 @@ verify-part-2: build
 	scripts/guarantees-actors $(WEIR)
 	scripts/actors-cluster $(WEIR)
 	scripts/eval-cluster $(WEIR)
+	scripts/demo-shop $(WEIR) --port 0 --kills 3
 
 verify-part-3: build test-broker
 	scripts/chaos-stream $(WEIR) --kills 5 --events 10000 --seed 1
