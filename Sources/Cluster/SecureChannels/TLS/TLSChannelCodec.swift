@@ -19,6 +19,9 @@ final class TLSChannelCodec: ChannelDuplexHandler {
 
     private let connection: TLSConnection
     private let checksServerName: Bool
+
+    /// Whether a certificate for the peer's IP address passes the check of the server name.
+    var acceptsAddress = true
     private var state = State.idle
     private var isInputClosed = false
     private var isOutputClosed = false
@@ -95,9 +98,8 @@ final class TLSChannelCodec: ChannelDuplexHandler {
     }
 
     private func checkServerName(_ context: ChannelHandlerContext) throws(TLSError) {
-        guard self.checksServerName, !self.connection.peerMatches(address: context.remoteAddress?.ipAddress) else {
-            return
-        }
+        let address = self.acceptsAddress ? context.remoteAddress?.ipAddress : nil
+        guard self.checksServerName, !self.connection.peerMatches(address: address) else { return }
         throw TLSError(kind: .other, description: "its certificate was issued for another host name or address")
     }
 

@@ -64,11 +64,13 @@ package import NIOCore
 
     /// Adds TLS to the end of the pipeline of an HTTPS client.
     ///
-    /// The server's certificate must match `host`.
-    package func secureClient(_ channel: any Channel, host: String) throws {
+    /// The server's certificate must match `host`. With `acceptsAddressForName`, it may match the address that a name
+    /// has resolved to instead, which trusts the resolver.
+    package func secureClient(_ channel: any Channel, host: String, acceptsAddressForName: Bool = true) throws {
         // RFC 6066 does not allow an IP address as the server name.
         let name = (try? SocketAddress(ipAddress: host, port: 0)) == nil ? host : nil
         let codec = TLSChannelCodec(try TLSConnection(self, serverName: name), checksServerName: true)
+        codec.acceptsAddress = name == nil || acceptsAddressForName
         try channel.pipeline.syncOperations.addHandler(codec)
     }
 }
