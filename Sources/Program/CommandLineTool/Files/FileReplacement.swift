@@ -12,15 +12,14 @@ enum FileReplacement {
     /// - Throws: The file is as it was.
     static func write(_ bytes: [UInt8], to path: String) throws(ProgramFileError) {
         let target = PathCalls.real(path) ?? path
-        var status = stat()
-        guard PathCalls.status(target, &status) == 0 else { throw ProgramFileError(.last("look at '\(path)'")) }
+        guard let mode = PathCalls.permissions(target) else { throw ProgramFileError(.last("look at '\(path)'")) }
         // The process's number keeps two of them apart; a file that a killed one left is written over.
         let temporary = "\(target).weir-\(getpid())"
         let flags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW
         let descriptor = PathCalls.open(temporary, flags, 0o600)
         guard descriptor >= 0 else { throw ProgramFileError(.last("create '\(temporary)'")) }
         do throws(ProgramFileError) {
-            try self.fill(descriptor, with: bytes, mode: status.st_mode & 0o7777, name: temporary)
+            try self.fill(descriptor, with: bytes, mode: mode, name: temporary)
             guard PathCalls.rename(temporary, to: target) == 0 else {
                 throw ProgramFileError(.last("replace '\(path)'"))
             }
