@@ -1,0 +1,10 @@
+/// The options and hints of `http-get`, `http-post` and `http-request`.
+extension Builtin {
+    package static let httpOptionNames = ["headers", "query", "timeout", "max-bytes", "redirects", "decode"]
+
+    static let httpAdviceInJob =
+        "send the results of a stream to (http-sink URL), or call it at the top level: functions of a job may run again"
+    static let httpAdviceInTransaction = "call it before or after the transaction, which may be retried"
+    static let httpAdviceInActor =
+        "call it at the top level or in an actor with :durable false: a durable clause may be retried"
+}

@@ -1,0 +1,16 @@
+package import FluentSyntax
+
+extension Program {
+    /// Whether a cluster journals the calls of the top level, because it must not repeat their effects after a restart.
+    package var isJournaled: Bool {
+        self.keepsData
+            || self.forms.contains { form in
+                form.containsAny { expression in
+                    switch expression.kind {
+                    case .builtin(let builtin, _), .constant(.builtin(let builtin)): builtin.handler == .http
+                    default: false
+                    }
+                }
+            }
+    }
+}

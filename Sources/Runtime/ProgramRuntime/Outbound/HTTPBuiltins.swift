@@ -1,0 +1,72 @@
+internal import CoreTypes
+internal import Engine
+internal import FluentSyntax
+internal import HTTPCalls
+internal import HTTPCore
+internal import Platform
+internal import Synchronization
+internal import Telemetry
+
+/// Handles `http-get`, `http-post` and `http-request` at the top level.
+struct HTTPBuiltins {
+    let context: ProgramContext
+    let journal: CallJournal
+
+    /// The interval at which a waiting program checks whether it was cancelled.
+    private static let pollMilliseconds: Int64 = 50
+
+    /// Performs a call between two commits of the journal.
+    ///
+    /// The first commit makes the arguments reproducible, such as an idempotency key from `uuid`, and stops a run that
+    /// has been superseded. The second one ensures that a restart repeats at most the call that was in progress.
+    func perform(
+        _ builtin: Builtin,
+        _ arguments: [Value],
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        var request = try OutboundRequest(builtin, arguments, at: range)
+        request.traceparent = self.context.options.trace?.context.traceparent
+        try self.commitJournal(at: range)
+        let value: Value
+        do throws(EvaluationError) {
+            value = try self.response(to: request, at: range).value(at: range, in: &arena)
+        } catch {
+            if error.code == .cancelled { throw error }
+            try self.journal.note(.failure(error.code), at: range)
+            try self.commitJournal(at: range)
+            throw error
+        }
+        try self.journal.note(CallNote.Outcome(value), at: range)
+        try self.commitJournal(at: range)
+        return value
+    }
+
+    private func commitJournal(at range: SourceRange) throws(EvaluationError) {
+        guard self.journal.isOn else { return }
+        try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in try self.context.flushData() }
+    }
+
+    private func response(
+        to request: OutboundRequest,
+        at range: SourceRange
+    ) throws(EvaluationError) -> OutboundResponse {
+        guard !self.context.wasCancelled else { throw EvaluationError(.cancelled, at: range) }
+        let client: OutboundClient = self.context.options.cluster == nil ? .shared : .restricted
+        let result = Mutex<Result<OutboundResponse, OutboundError>?>(nil)
+        let wakeup = Wakeup()
+        let call = client.send(request) { outcome in
+            result.withLock { $0 = outcome }
+            wakeup.signal()
+        }
+        // The timeout of the request ends this loop.
+        while true {
+            wakeup.wait(milliseconds: Self.pollMilliseconds)
+            switch result.withLock({ $0 }) {
+            case .success(let response): return response
+            case .failure(let error): throw EvaluationError(error.code, at: range)
+            case nil: if self.context.wasCancelled { call.cancel() }
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+package import HTTPCore
+internal import NIOCore
+internal import NIOPosix
+internal import Synchronization
+
+/// An asynchronous HTTP/1.1 client with keep-alive connections.
+///
+/// All clients of a process share one event loop, which the first use of a client starts.
+///
+/// Isolation: any thread. Completions and timers run on the event loop and must not block.
+package final class OutboundClient: Sendable {
+    package typealias Completion = @Sendable (Result<OutboundResponse, OutboundError>) -> Void
+
+    package struct Configuration: Sendable {
+        package var policy: HostPolicy
+        package var resolver: any NameResolver = SystemResolver.shared
+        package var limits = ConnectionPool.Limits()
+
+        /// A PEM file of certificate authorities; nil selects those of the system.
+        package var authoritiesPath: String?
+
+        package init(policy: HostPolicy) { self.policy = policy }
+    }
+
+    private static let loop = MultiThreadedEventLoopGroup(numberOfThreads: 1).next()
+
+    package let policy: HostPolicy
+    private let dispatcher: CallDispatcher
+    private let lastID = Atomic<UInt64>(0)
+
+    package init(_ configuration: Configuration) {
+        self.policy = configuration.policy
+        self.dispatcher = CallDispatcher(configuration, loop: Self.loop)
+    }
+
+    /// Starts a call, and calls `completion` exactly once, never from within this function.
+    @discardableResult
+    package func send(_ request: OutboundRequest, completion: @escaping Completion) -> OutboundCall {
+        let id = self.lastID.add(1, ordering: .relaxed).newValue
+        let dispatcher = self.dispatcher
+        Self.loop.execute { dispatcher.start(id, request, completion: completion) }
+        return OutboundCall { Self.loop.execute { dispatcher.cancel(id) } }
+    }
+
+    /// Calls `body` after a delay, so that a caller can back off without a thread of its own.
+    package func schedule(afterMilliseconds delay: Int64, _ body: @escaping @Sendable () -> Void) -> OutboundCall {
+        let task = Self.loop.scheduleTask(in: .milliseconds(delay), body)
+        return OutboundCall { task.cancel() }
+    }
+}
+
+/// A call or a timer that can be cancelled.
+package struct OutboundCall: Sendable {
+    fileprivate let action: @Sendable () -> Void
+
+    /// Ends the call with `cancelled` and closes its connection, unless the call has already completed.
+    package func cancel() { self.action() }
+}

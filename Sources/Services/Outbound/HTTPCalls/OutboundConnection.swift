@@ -1,0 +1,228 @@
+internal import Glibc
+internal import HTTPCore
+internal import NIOCore
+internal import NIOHTTP1
+internal import NIOPosix
+internal import SecureChannels
+
+/// One connection to an origin, which carries one request and its response at a time.
+///
+/// It never calls its dispatcher from within ``send(_:for:)``, so a queue of failing calls causes no recursion.
+///
+/// SAFETY: all state is accessed on the event loop of the dispatcher only.
+final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
+    typealias InboundIn = HTTPClientResponsePart
+
+    private struct Exchange {
+        let call: ConnectionPool.CallID
+        let request: OutboundRequest
+        var response: OutboundResponse?
+        var keepsAlive = false
+        var isWritten = false
+    }
+
+    /// Many servers close an idle connection after 5 s, and a request that crosses that close is lost.
+    private static let idleTimeout = TimeAmount.seconds(4)
+
+    /// The time for connecting to one address if the name has further ones.
+    private static let fallbackTimeout = TimeAmount.seconds(2)
+
+    /// Further addresses of a name are ignored.
+    private static let addressLimit = 8
+
+    private let id: ConnectionPool.ConnectionID
+    private let origin: Origin
+    private let dispatcher: CallDispatcher
+    private var channel: (any Channel)?
+    private var exchange: Exchange?
+    private var idleTimer: Scheduled<Void>?
+    private var isReused = false
+    private var isClosed = false
+
+    /// Whether the current request has been handed to the channel.
+    private(set) var hasSent = false
+
+    init(_ id: ConnectionPool.ConnectionID, to origin: Origin, dispatcher: CallDispatcher) {
+        self.id = id
+        self.origin = origin
+        self.dispatcher = dispatcher
+    }
+
+    func send(_ request: OutboundRequest, for call: ConnectionPool.CallID) {
+        self.idleTimer?.cancel()
+        self.exchange = Exchange(call: call, request: request)
+        self.hasSent = false
+        self.dispatcher.loop.execute { if self.isReused { self.write() } else { self.resolve() } }
+    }
+
+    func close() {
+        self.isClosed = true
+        self.exchange = nil
+        self.idleTimer?.cancel()
+        self.channel.take()?.close(promise: nil)
+    }
+
+    private func fail(_ reason: OutboundError.Reason) {
+        guard let exchange = self.exchange.take() else { return self.dispatcher.discard(self.id) }
+        let isStale = self.isReused && exchange.response == nil && reason == .disconnected
+        self.dispatcher.receive(reason, for: exchange.call, isStale: isStale)
+    }
+
+    // MARK: Connecting
+
+    private func resolve() {
+        guard !self.isClosed else { return }
+        switch self.origin.host {
+        case .address(let address): self.connect(toAllowed: .success([address]))
+        case .name(let name):
+            self.dispatcher.configuration.resolver.resolve(name) { result in
+                self.dispatcher.loop.execute { self.connect(toAllowed: result) }
+            }
+        }
+    }
+
+    private func connect(toAllowed result: Result<[IPAddress], OutboundError.Reason>) {
+        switch result {
+        case .failure(let reason): self.fail(reason)
+        case .success(let addresses):
+            guard let first = addresses.first else { return self.fail(.unresolved("it has no address")) }
+            let allowed = addresses.filter { self.dispatcher.configuration.policy.allows($0, for: self.origin) }
+            guard !allowed.isEmpty else { return self.fail(.addressNotAllowed(first)) }
+            self.connect(to: allowed.prefix(Self.addressLimit), firstError: nil)
+        }
+    }
+
+    /// Connects by address, because a second lookup of the name could return an address that was not checked.
+    private func connect(to addresses: ArraySlice<IPAddress>, firstError: String?) {
+        guard let request = self.exchange?.request else { return }
+        guard let address = addresses.first,
+            let socket = try? SocketAddress(ipAddress: address.description, port: Int(self.origin.port))
+        else { return self.fail(.unreachable(firstError ?? "the address is invalid")) }
+        ClientBootstrap(group: self.dispatcher.loop)
+            .connectTimeout(addresses.count > 1 ? Self.fallbackTimeout : .milliseconds(request.timeoutMilliseconds))
+            .channelInitializer { channel in
+                // Cancelling the call closes the channel, even while it is connecting.
+                self.channel = channel
+                return channel.eventLoop.makeSucceededVoidFuture()
+            }
+            .connect(to: socket)
+            .whenComplete { result in
+                switch result {
+                case .success(let channel): self.configure(channel)
+                case .failure(let error):
+                    self.connect(to: addresses.dropFirst(), firstError: firstError ?? Self.text(of: error))
+                }
+            }
+    }
+
+    private func configure(_ channel: any Channel) {
+        guard !self.isClosed else { return channel.close(promise: nil) }
+        var encoding = HTTPRequestEncoder.Configuration()
+        encoding.automaticallySetFramingHeaders = false
+        var limits = NIOHTTPDecoderLimitConfiguration()
+        limits.maxHeaderListSize = OutboundRequest.headerBytesLimit
+        do {
+            if self.origin.isSecure {
+                try self.dispatcher.tlsContext()
+                    .secureClient(channel, host: self.origin.host.identity, acceptsAddressForName: false)
+            }
+            try channel.pipeline.syncOperations.addHandlers(
+                HTTPRequestEncoder(configuration: encoding),
+                ByteToMessageHandler(HTTPResponseDecoder(limitConfiguration: limits)),
+                self
+            )
+        } catch {
+            return self.fail(Self.reason(for: error))
+        }
+        self.write()
+    }
+
+    private func write() {
+        guard let request = self.exchange?.request, let channel = self.channel else { return }
+        let head = HTTPRequestHead(
+            version: .http1_1,
+            method: HTTPMethod(rawValue: request.method),
+            uri: request.url.target,
+            headers: HTTPHeaders(request.sentHeaders.map { ($0.name, $0.value) })
+        )
+        self.hasSent = true
+        channel.write(HTTPClientRequestPart.head(head), promise: nil)
+        if let body = request.body, !body.isEmpty {
+            channel.write(HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: body))), promise: nil)
+        }
+        channel.writeAndFlush(HTTPClientRequestPart.end(nil)).whenComplete { result in
+            switch result {
+            case .success: self.exchange?.isWritten = true
+            // A response that the server has sent before it closed the connection is read first.
+            case .failure: self.dispatcher.loop.execute { self.fail(.disconnected) }
+            }
+        }
+    }
+
+    // MARK: Reading
+
+    func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard let request = self.exchange?.request else { return }
+        switch self.unwrapInboundIn(data) {
+        case .head(let head):
+            guard head.status.code != 101 else { return self.fail(.invalidResponse("it switches protocols")) }
+            let headers = head.headers.map { OutboundHeader(unchecked: $0.name, $0.value) }
+            self.exchange?.response = OutboundResponse(to: request, status: Int(head.status.code), headers: headers)
+            self.exchange?.keepsAlive = head.isKeepAlive
+        case .body(let buffer):
+            let capacity = request.responseBytesLimit - (self.exchange?.response?.body.count ?? 0)
+            self.exchange?.response?.body.append(contentsOf: buffer.readableBytesView.prefix(capacity))
+            guard buffer.readableBytes > capacity else { return }
+            guard request.truncatesResponse else {
+                return self.fail(.responseTooLarge(limitBytes: request.responseBytesLimit))
+            }
+            self.exchange?.keepsAlive = false
+            self.finish()
+        case .end: self.finish()
+        }
+    }
+
+    private func finish() {
+        guard let exchange = self.exchange, let response = exchange.response else { return }
+        self.exchange = nil
+        if exchange.keepsAlive, exchange.isWritten {
+            // Surplus bytes in the current read must not become the response to the next request.
+            self.dispatcher.loop.execute { self.becomeIdle() }
+        } else {
+            self.dispatcher.discard(self.id)
+        }
+        self.dispatcher.receive(response, for: exchange.call)
+    }
+
+    private func becomeIdle() {
+        guard !self.isClosed else { return }
+        self.isReused = true
+        self.idleTimer = self.dispatcher.loop.scheduleTask(in: Self.idleTimeout) { self.dispatcher.discard(self.id) }
+        self.dispatcher.release(self.id)
+    }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { self.fail(Self.reason(for: error)) }
+
+    func channelInactive(context: ChannelHandlerContext) { self.fail(.disconnected) }
+
+    private static func reason(for error: any Error) -> OutboundError.Reason {
+        switch error {
+        case let error as TLSError:
+            switch error.kind {
+            case .truncated: .disconnected
+            case .untrustedCertificate: .untrustedCertificate
+            case .unsupportedProtocol: .tls("the server does not support TLS 1.2 or 1.3; check the scheme and the port")
+            default: .tls(error.description)
+            }
+        case HTTPParserError.invalidEOFState, is IOError, is ChannelError: .disconnected
+        case HTTPParserError.headerOverflow: .invalidResponse("its headers are too large or too many")
+        default: .invalidResponse("\(error)")
+        }
+    }
+
+    private static func text(of error: any Error) -> String {
+        if case ChannelError.connectTimeout = error { return "the host does not respond" }
+        guard let code = (error as? IOError)?.errnoCode, let text = unsafe strerror(code) else { return "\(error)" }
+        return unsafe String(cString: text).lowercased()
+    }
+}

@@ -1,0 +1,88 @@
+/// The reason why a text is not a valid URL, header or entry of an allow-list.
+package struct InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
+    package let description: String
+
+    package init(_ description: String) { self.description = description }
+}
+
+/// The reason why a call has no response.
+///
+/// The description contains no path, query or header value.
+package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible {
+    package enum Reason: Error, Hashable, Sendable {
+        case invalidRequest(String)
+        case hostNotAllowed
+        case addressNotAllowed(IPAddress)
+        case unresolved(String)
+        case unreachable(String)
+        case untrustedCertificate
+        case tls(String)
+        case disconnected
+        case invalidResponse(String)
+        case responseTooLarge(limitBytes: Int)
+        case tooManyRedirects(Int)
+        case invalidRedirect(String)
+        case timeout(milliseconds: Int64)
+        case overloaded
+        case cancelled
+    }
+
+    package let reason: Reason
+
+    /// The server that the call was addressing when it failed.
+    package let origin: Origin
+
+    /// The server of the first request, if a redirect has led to another one.
+    package let redirectedFrom: Origin?
+
+    /// False if no request of the call can have reached a server.
+    package let wasSent: Bool
+
+    package init(_ reason: Reason, origin: Origin, redirectedFrom: Origin? = nil, wasSent: Bool = false) {
+        self.reason = reason
+        self.origin = origin
+        self.redirectedFrom = redirectedFrom
+        self.wasSent = wasSent
+    }
+
+    /// Whether the same call may succeed later without a change of the configuration.
+    package var isTransient: Bool {
+        switch self.reason {
+        case .unresolved, .unreachable, .tls, .disconnected, .invalidResponse, .timeout, .overloaded: true
+        case .invalidRequest, .hostNotAllowed, .addressNotAllowed, .untrustedCertificate, .responseTooLarge,
+            .tooManyRedirects, .invalidRedirect, .cancelled:
+            false
+        }
+    }
+
+    package var description: String {
+        let redirect = self.redirectedFrom.map { " (redirected from \($0))" } ?? ""
+        return "cannot call \(self.origin)\(redirect): \(self.explanation)"
+    }
+
+    private var explanation: String {
+        let doubt = self.wasSent ? "; the server may have processed the request" : ""
+        return switch self.reason {
+        case .invalidRequest(let text): text
+        case .hostNotAllowed:
+            "the host is not allowed on this node; add \(self.origin.host) to --allow-hosts of weir node"
+        case .addressNotAllowed(let address):
+            "the name resolves to \(address), which is not allowed on this node; if that is intended, add the "
+                + "address to --allow-hosts of weir node"
+        case .unresolved(let text): "the name cannot be resolved: \(text)"
+        case .unreachable(let text): "the connection failed: \(text)"
+        case .untrustedCertificate:
+            "the certificate of the server has expired or is not from a trusted authority; SSL_CERT_FILE can name a "
+                + "PEM file with other authorities"
+        case .tls(let text): "TLS failed: \(text)"
+        case .disconnected: "the server closed the connection before the response was complete\(doubt)"
+        case .invalidResponse(let text): "the response is not valid HTTP/1.1: \(text)"
+        case .responseTooLarge(let limit): "the response is larger than \(limit) bytes; raise :max-bytes"
+        case .tooManyRedirects(let limit): "the call was redirected more than \(limit) times"
+        case .invalidRedirect(let text): "the redirect is refused: \(text)"
+        case .timeout(let milliseconds): "the call timed out after \(milliseconds) ms\(doubt)"
+        case .overloaded: "too many calls are already waiting in this process; retry later"
+        case .cancelled: "the call was cancelled"
+        }
+    }
+}

@@ -1,0 +1,104 @@
+/// An HTTP request with the limits of its call.
+package struct OutboundRequest: Hashable, Sendable {
+    package private(set) var method: String
+    package var url: OutboundURL
+    package var headers: [OutboundHeader] = []
+    package var body: [UInt8]?
+
+    /// The W3C trace context, which is sent unless `headers` has one.
+    package var traceparent: String?
+
+    /// The time for the whole call, including the wait for a connection and all redirects.
+    package var timeoutMilliseconds: Int64 = 30_000
+    package var responseBytesLimit = 16 << 20
+
+    /// Whether a body beyond the limit is truncated instead of failing the call.
+    package var truncatesResponse = false
+
+    /// With 0, a redirect is returned as the response.
+    package var redirectLimit = 5
+
+    /// Whether a redirect that would turn the request into a `GET` is returned as the response.
+    package var preservesMethod = false
+
+    /// Whether the program receives the body decoded by its content type.
+    package var decodesResponse = true
+
+    package static let bodyBytesLimit = 64 << 20
+    package static let headerBytesLimit = 64 << 10
+
+    /// Any other header may be a credential, such as `x-api-key`, and is not sent to another origin.
+    private static let crossOriginHeaders: Set<String> = [
+        "accept", "accept-language", "content-type", "range", "traceparent", "user-agent",
+    ]
+
+    package init(method: String, url: OutboundURL) {
+        self.method = method.uppercased()
+        self.url = url
+    }
+
+    /// Checks the method and the sizes.
+    package func validate() throws(InvalidRequest) {
+        guard OutboundHeader.isToken(self.method), self.method != "CONNECT" else {
+            throw InvalidRequest("the method must be a word such as GET, POST, PUT, PATCH or DELETE")
+        }
+        guard self.url.target.utf8.count <= OutboundURL.bytesLimit else {
+            throw InvalidRequest("the URL is longer than \(OutboundURL.bytesLimit) bytes")
+        }
+        guard self.headers.reduce(0, { $0 + $1.name.utf8.count + $1.value.utf8.count }) <= Self.headerBytesLimit else {
+            throw InvalidRequest("the headers are larger than \(Self.headerBytesLimit >> 10) KiB")
+        }
+        guard self.body?.count ?? 0 <= Self.bodyBytesLimit else {
+            throw InvalidRequest("the body is larger than \(Self.bodyBytesLimit >> 20) MiB")
+        }
+        if let traceparent { _ = try OutboundHeader("traceparent", traceparent) }
+    }
+
+    /// Whether sending the request twice has the effect of sending it once (RFC 9110, section 9.2.2).
+    package var isIdempotent: Bool { ["GET", "HEAD", "OPTIONS", "PUT", "DELETE"].contains(self.method) }
+
+    /// The headers that are sent: those of the caller, and those that the client adds.
+    package var sentHeaders: [OutboundHeader] {
+        let hasContent = self.body != nil || ["POST", "PUT", "PATCH"].contains(self.method)
+        let defaults: [(String, String?)] = [
+            ("host", self.url.origin.authority),
+            ("user-agent", "weir"),
+            ("accept", "*/*"),
+            ("accept-encoding", "identity"),
+            ("authorization", self.url.credentials.map { "Basic " + URLEncoding.base64($0) }),
+            ("traceparent", self.traceparent),
+            ("content-length", hasContent ? String(self.body?.count ?? 0) : nil),
+        ]
+        let added = defaults.compactMap { name, value in
+            self.headers[name: name] == nil ? value.map { OutboundHeader(unchecked: name, $0) } : nil
+        }
+        return added + self.headers
+    }
+
+    /// Returns the request that follows a redirect, or nil if the response is the result of the call.
+    ///
+    /// `count` is the number of redirects that the call has already followed.
+    package func redirected(
+        by response: OutboundResponse,
+        after count: Int
+    ) throws(OutboundError.Reason) -> OutboundRequest? {
+        guard self.redirectLimit > 0, [301, 302, 303, 307, 308].contains(response.status),
+            let location = response.headers[name: "location"]
+        else { return nil }
+        var next = self
+        let isRead = self.method == "GET" || self.method == "HEAD"
+        if response.status == 303 ? !isRead : response.status < 303 && self.method == "POST" {
+            if self.preservesMethod { return nil }
+            next.method = "GET"
+            next.body = nil
+            next.headers.removeAll { $0.name.hasPrefix("content-") }
+        }
+        guard count < self.redirectLimit else { throw .tooManyRedirects(self.redirectLimit) }
+        do { next.url = try self.url.resolving(location) } catch { throw .invalidRedirect(error.description) }
+        guard next.url.origin.isSecure || !self.url.origin.isSecure else {
+            throw .invalidRedirect("it leads from HTTPS to HTTP")
+        }
+        if next.url.origin != self.url.origin { next.headers.removeAll { !Self.crossOriginHeaders.contains($0.name) } }
+        return next
+    }
+}
