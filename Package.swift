@@ -181,6 +181,12 @@ let cluster: [Target] = [
 ]
 
 let services: [Target] = [
+    target("Services/Outbound/HTTPCore"),
+    target(
+        "Services/Outbound/HTTPCalls",
+        ["FluentSyntax", "Engine", "SecureChannels", "HTTPCore", http1] + nio,
+        isCold: true
+    ),
     target("Services/RaftKV", ["CoreTypes", "WireFormat", "ClusterCore"]),
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
     target(
@@ -241,7 +247,7 @@ let runtime: [Target] = [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
-            "DataCore", "DataService",
+            "DataCore", "DataService", "HTTPCore", "HTTPCalls",
         ]
     ),
     target(
@@ -285,7 +291,10 @@ let programs: [Target] = [
     ),
     target(
         "Program/ConnectorCatalog",
-        ["ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector"],
+        [
+            "ConnectorKit", "FilesConnector", "StdoutConnector", "GeneratorConnector", "KafkaConnector",
+            "HTTPConnector",
+        ],
         isCold: true
     ),
     target(
@@ -295,7 +304,7 @@ let programs: [Target] = [
             "ConnectorCatalog", "Credentials", "Environment", "Linearizability", "PathCalls", "Platform",
             "SecureChannels", "Storage", "WorkerService", "JobExecution", "ProgramRuntime", "JobManagement",
             "ClusterService", "ControlAPI", "Telemetry", "ActorsCore", "ActorSimulation", "DataCore", "WireFormat",
-            "NodeRuntime", "APIClient", arguments, yaml,
+            "NodeRuntime", "APIClient", "HTTPCore", "HTTPCalls", arguments, yaml,
         ],
         isCold: true
     ),
@@ -317,6 +326,7 @@ let connectors: [Target] =
     connector("files", "FilesConnector", ["Compression", "PathCalls"])
     + connector("stdout", "StdoutConnector")
     + connector("generator", "GeneratorConnector")
+    + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
     + connector("kafka", "KafkaConnector", ["CRdkafka", "RegularExpressions"], testKit: ["KafkaTestKit"])
 
 let testTargets: [Target] = [
@@ -469,7 +479,10 @@ let testTargets: [Target] = [
     tests("ConnectorCatalogTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes"]),
     tests("JobTests", ["ConnectorCatalog", "ConnectorKit", "CoreTypes", "FluentSyntax", "ProgramRuntime"]),
     testKit("KafkaTestKit", ["CRdkafka"]),
-    tests("IntegrationTests", ["CoreTypes", "CRdkafka", "KafkaTestKit"]),
+    testKit("HTTPTestKit", ["SecureChannels", http1] + nio),
+    tests("HTTPCoreTests", ["HTTPCore", "CoreTypes"]),
+    tests("HTTPCallsTests", ["HTTPCalls", "HTTPCore", "HTTPTestKit", "Engine", "FluentSyntax"]),
+    tests("IntegrationTests", ["CoreTypes", "CRdkafka", "KafkaTestKit", "HTTPTestKit"]),
 ]
 
 /// A program without `main` that libFuzzer calls; built by `scripts/fuzz` alone, which sets the variable.
@@ -496,6 +509,7 @@ let fuzzTargets: [Target] =
         fuzz("Messages", ["WorkerService", "JobPlan", "FluentSyntax"]),
         fuzz("ClusterMessages", ["ClusterMessages"]),
         fuzz("Credentials", ["Credentials", "CoreTypes"]),
+        fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
         fuzz("Letters", ["ActorsCore", "Engine", "FluentSyntax"]),
