@@ -4,7 +4,8 @@ import Testing
 
 @Suite struct ConnectorCatalogTests {
     private static let names = [
-        "distributed-files", "distributed-path", "generate", "kafka-stream", "kafka-topic", "stdin", "stdout",
+        "distributed-files", "distributed-path", "generate", "http-sink", "kafka-stream", "kafka-topic", "stdin",
+        "stdout",
     ]
 
     private let catalog = ConnectorCatalog.standard
@@ -32,7 +33,7 @@ import Testing
     }
 
     @Test func `a name that is like none is answered with the list`() {
-        let error = #expect(throws: ConnectorError.self) { try self.catalog.makeSink(Self.call("http-sink")) }
+        let error = #expect(throws: ConnectorError.self) { try self.catalog.makeSink(Self.call("mainframe")) }
 
         #expect(error?.message.hasSuffix("There are \(Self.names.joined(separator: ", "))") == true)
     }

@@ -121,7 +121,6 @@ import Testing
         "(define cache (distributed-set \"a\"))", "(add! x y z)", "(with-circuit-breaker b (remote-call \"x\" args))",
         "(define-service s :port nothing)",
         "(println (get-value q))", "(define-health-check s :interval nothing)",
-        "(http-sink \"http://x\")",
     ])
     func `a form of a later build is refused by name, once`(text: String) {
         let checked = Frontend.check(.make(text))

@@ -78,13 +78,13 @@ import Testing
 
     @Test func `a source or option that was refused isn't refused again for its type`() {
         let text = """
-            (define-mapreduce j :input (distributed-files) :output (http-sink "x") :map (lambda (r) (emit r 1))
+            (define-mapreduce j :input (distributed-files) :output (http-sink) :map (lambda (r) (emit r 1))
               :format undefined :partitions (splt 1) :memory nothing)
             """
 
         #expect(
             CheckerTests.codes(text)
-                == ["argument-count", "not-available", "unknown-name", "unknown-name", "unknown-name"]
+                == ["argument-count", "argument-count", "unknown-name", "unknown-name", "unknown-name"]
         )
     }
 

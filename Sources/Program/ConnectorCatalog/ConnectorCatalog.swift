@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import FilesConnector
 internal import GeneratorConnector
+internal import HTTPConnector
 internal import KafkaConnector
 internal import StdoutConnector
 internal import Synchronization
@@ -22,10 +23,11 @@ package struct ConnectorCatalog: ConnectorResolver {
     }
 
     /// The connectors of this build; `defaults` are settings that programs leave out, by names like `kafka.brokers`.
-    package init(defaults: [String: String]) {
+    package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let own: [any ConnectorFactory] = [
             FilesConnector(),
             GeneratorConnector(),
+            HTTPConnector(isForSubmittedProgram: isForSubmittedProgram),
             KafkaConnector(defaults: defaults),
             StdoutConnector(),
         ]

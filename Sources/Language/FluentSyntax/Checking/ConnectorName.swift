@@ -13,20 +13,13 @@ enum ConnectorName: String, CaseIterable {
     /// A source's records by a field, to look them up.
     case table
 
-    var isAvailable: Bool {
-        switch self {
-        case .distributedFiles, .distributedPath, .stdin, .stdout, .generate, .kafkaStream, .kafkaTopic, .union, .table:
-            true
-        case .httpSink: false
-        }
-    }
-
     /// What its first argument is, where it needs one, and an example.
     var place: (noun: String, example: String)? {
         switch self {
         case .distributedFiles, .distributedPath: ("a path", "\"/data/…\"")
         case .kafkaStream, .kafkaTopic: ("a topic", "\"events\"")
-        case .stdin, .stdout, .generate, .httpSink, .union, .table: nil
+        case .httpSink: ("a URL", "\"https://example.com/events\"")
+        case .stdin, .stdout, .generate, .union, .table: nil
         }
     }
 

@@ -1,7 +1,7 @@
 /// Names of the language that this build doesn't have yet: they read, and are refused by name.
 enum UnavailableForm {
     static func contains(_ name: String) -> Bool {
-        self.names.contains(name) || ConnectorName(rawValue: name)?.isAvailable == false
+        self.names.contains(name)
     }
 
     /// What does the same, exactly.

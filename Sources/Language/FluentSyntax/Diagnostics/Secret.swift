@@ -4,6 +4,7 @@ package enum Secret {
 
     private static let marks = [
         "password", "passwd", "secret", "token", "credential", "api-key", "apikey", "private-key", "key.pem",
+        "authorization",
     ]
 
     /// Whether an option of this name holds a secret.

@@ -187,7 +187,7 @@ extension Lowering {
     ) {
         if let use { self.connectorCalls.noteRole(use, of: value) }
         guard !self.diagnostics.hasError(in: value.range) else { return }
-        let right = ConnectorName.allCases.filter { $0.isAvailable && isAllowed($0) }.map(\.usage)
+        let right = ConnectorName.allCases.filter(isAllowed).map(\.usage)
         let found: String
         switch value.kind {
         case .connector(let name, _, _):

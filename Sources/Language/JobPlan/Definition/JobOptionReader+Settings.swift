@@ -141,7 +141,9 @@ extension JobOptionReader {
         fallback: Constant?,
         standard: RecordFormat = .text
     ) -> RecordFormat {
-        guard let value = call.option("format") ?? fallback, value != .nil else { return standard }
+        guard let value = call.option("format") ?? fallback, value != .nil else {
+            return call.name == "http-sink" ? .json : standard
+        }
         if case .connector(let format) = value, format.name == "csv" {
             return .csv(self.dialect(of: format))
         }

@@ -102,6 +102,7 @@ extension ExpressionPrinter {
     }
 
     func text(_ call: ConnectorCall) -> String {
+        let call = call.withoutHTTPSecrets
         let options = call.options.map { option in
             ":\(option.name) \(Secret.isSecret(option.name) ? Secret.mask : self.text(option.value))"
         }
