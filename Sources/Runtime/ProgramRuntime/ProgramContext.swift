@@ -53,6 +53,8 @@ final class ProgramContext: Sendable {
 
     var keepsData: Bool { self.program.keepsData }
 
+    var isJournaled: Bool { self.program.isJournaled }
+
     /// Whether the program keeps by itself what a cluster would, and so is the only node.
     var isClusterOfOne: Bool { self.membership.access == nil && self.keepsData && !self.program.joinsCluster }
 

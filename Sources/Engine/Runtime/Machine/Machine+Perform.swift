@@ -125,7 +125,7 @@ private enum BuiltinRoute {
         case .pure: .workspace
         case .machine: .machine
         case .mapLookup: .hostForDistributedMap
-        case .output, .environment, .operator, .jobs, .cluster, .actors, .store, .transaction:
+        case .output, .environment, .operator, .jobs, .cluster, .actors, .http, .store, .transaction:
             builtin.effects.contains(.callback) ? .hostWithCallback : .host
         }
     }

@@ -2,6 +2,7 @@
 extension Builtin {
     /// The hint for a call in a function of a job.
     var adviceInJob: String {
+        if self.handler == .http { return Self.httpAdviceInJob }
         if self.handler == .environment {
             return "define its value at the top level: functions of a job may run again, and must give the same then"
         }
@@ -21,6 +22,7 @@ extension Builtin {
         switch self {
         case .withLock: "leave it out: a transaction counts as if nobody else did anything meanwhile"
         case .scanMap: "do it before the transaction, and get the entries again in it: others may add some meanwhile"
+        case .httpGet, .httpPost, .httpRequest: Self.httpAdviceInTransaction
         case .leaseItem: "write (dequeue! queue): an item comes back where the transaction doesn't count"
         default: "do it behind the transaction, with what that answers: it runs again where others were faster"
         }
@@ -32,6 +34,7 @@ extension Builtin {
         case .await:
             "only clauses of an actor with :durable false wait; (? other (get)) here sends the answer to the clause "
                 + "((answer (get) value) …)"
+        case .httpGet, .httpPost, .httpRequest: Self.httpAdviceInActor
         case .withLock, .leaseItem: self.adviceInTransaction
         default: "do it at the top level, and send the actor what comes of it"
         }

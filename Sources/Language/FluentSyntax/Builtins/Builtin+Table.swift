@@ -277,6 +277,15 @@ extension Builtin {
             )
         case .stateOf: Row("state-of", 1...1, "actor", .actors, .reads, .only(.invariant), .never)
 
+        // Outbound HTTP
+        case .httpGet:
+            Row("http-get", 1...2, "url [options]", .http, [.reads, .writes, .external], .blocking, .host)
+                .accepting(options: Self.httpOptionNames)
+        case .httpPost:
+            Row("http-post", 2...3, "url body [options]", .http, [.reads, .writes, .external], .blocking, .host)
+                .accepting(options: Self.httpOptionNames)
+        case .httpRequest: Row("http-request", 1...1, "request", .http, [.reads, .writes, .external], .blocking, .host)
+
         // Transactional store
         case .putEntry:
             Row("put!", 3...4, "map key value [options]", .store(.map), [.writes, .serializes], .transactional, .host)

@@ -181,6 +181,9 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case isPermanentFailure
     case scanMap
     case watchMap
+    case httpGet
+    case httpPost
+    case httpRequest
 }
 
 extension Builtin {

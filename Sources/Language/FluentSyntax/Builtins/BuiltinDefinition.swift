@@ -15,6 +15,8 @@ package struct BuiltinDefinition: Sendable {
         case jobs
         case cluster
         case actors
+        /// The HTTP client.
+        case http
         /// The transactional store. The first argument has the given form.
         case store(DataForm)
         /// The compiler turns the call into instructions that open and commit a transaction.

@@ -82,6 +82,8 @@ extension Lowering {
         }
         if UnavailableForm.contains(name) { return true }
         if ConnectorName(rawValue: name) != nil || StreamSetting(rawValue: name) != nil { return nil }
+        // Released programs may use these names for messages.
+        if Builtin(name: name)?.handler == .http { return nil }
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature
             return !builtin.optionNames.isEmpty || builtin.isOfTimes

@@ -5,6 +5,8 @@ import ConnectorCatalog
 import ControlAPI
 import CoreTypes
 import Credentials
+import HTTPCalls
+import HTTPCore
 import JobsCore
 import PathCalls
 import Platform
@@ -100,6 +102,15 @@ struct NodeCommand: ToolCommand {
     @Option(help: ArgumentHelp("How many nodes decide, when there are enough: an odd number.", valueName: "n"))
     var voters = 3
 
+    @Option(
+        help: ArgumentHelp(
+            "The hosts that programs may call over HTTP, such as api.example.com:443,*.example.org,10.0.0.0/8. "
+                + "Repeatable. (default: none)",
+            valueName: "hosts"
+        )
+    )
+    var allowHosts: [String] = []
+
     @Flag(help: "Listen beyond this machine though connections aren't encrypted yet.")
     var insecure = false
 
@@ -142,6 +153,9 @@ struct NodeCommand: ToolCommand {
             throw ValidationError("can't have --slots \(self.slots): it must be from 1 to \(Self.slotsLimit)")
         }
         do { _ = try NodeLabels(self.label) } catch { throw ValidationError("\(error)") }
+        do { _ = try HostPolicy(self.allowHosts.joined(separator: ",")) } catch {
+            throw ValidationError("can't use --allow-hosts: \(error)")
+        }
         guard self.voters % 2 == 1, (1...7).contains(self.voters) else {
             throw ValidationError("can't have --voters \(self.voters): it must be 1, 3, 5 or 7")
         }
@@ -150,7 +164,7 @@ struct NodeCommand: ToolCommand {
     /// Programs run with the connectors of this build.
     static var runtime: RuntimeConfiguration {
         RuntimeConfiguration(
-            connectors: { ConnectorCatalog(defaults: ConnectorDefaults.values($0)) },
+            connectors: { ConnectorCatalog(defaults: ConnectorDefaults.values($0), isForSubmittedProgram: true) },
             checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
         )
     }
@@ -167,6 +181,7 @@ struct NodeCommand: ToolCommand {
 
     func perform(_ console: Console) -> CommandStatus {
         GuardedPaths.add(self.guardedPaths)
+        OutboundClient.restrictProcess(to: self.allowHosts.joined(separator: ","))
         guard let listen = NodeAddress(self.listen), let http = NodeAddress(self.http) else { return .refused }
         if self.insecure {
             console.note("warning: whoever reaches this node can change everything, as --insecure allows")

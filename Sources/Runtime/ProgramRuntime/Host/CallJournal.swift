@@ -37,7 +37,7 @@ final class CallJournal {
 
     /// Takes the journal over, where the program is a job that has one.
     func takeOver() throws(EvaluationError.Code) {
-        guard self.context.keepsData, case .cluster(let cluster) = self.context.options.actors else { return }
+        guard self.context.isJournaled, case .cluster(let cluster) = self.context.options.actors else { return }
         let writer = try self.context.openData()
         self.left = try writer.takeOver(by: self.context.calls(writer))[...]
         self.isOn = true

@@ -71,6 +71,9 @@ struct ProgramHost: ~Copyable, MachineHost {
         case .jobs: return try self.jobs.perform(builtin, arguments, at: range, in: &arena)
         case .cluster: return try self.cluster.perform(builtin, arguments, at: range, in: &arena)
         case .actors: return try self.actors.perform(builtin, arguments, at: range, in: &arena)
+        case .http:
+            let http = HTTPBuiltins(context: self.context, journal: self.journal)
+            return try http.perform(builtin, arguments, at: range, in: &arena)
         case .store, .mapLookup: return try self.data.perform(builtin, arguments, at: range, in: &arena)
         case .pure, .machine, .operator, .transaction: throw builtin.unavailableAtTopLevel(at: range)
         }
