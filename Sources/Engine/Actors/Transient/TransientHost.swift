@@ -165,8 +165,7 @@ struct TransientHost: ~Copyable, MachineHost {
         case .param: return try unsafe self.base.perform(builtin, arguments, at: range, in: &arena)
         case _ where builtin.isServiceValue:
             return try unsafe ServiceValues.perform(builtin, arguments, at: range, in: &arena)
-        case _
-        where builtin.handler == .services || (builtin.handler == .cluster && builtin.context == .topLevelOrTask):
+        case _ where builtin.isExternalCall:
             return try self.performCall(builtin, unsafe Array(arguments), at: range, in: &arena)
         case .get, .contains, .keys, .scanMap, .watchMap:
             guard self.task != nil, self.transaction.depth == 0, let map = self.base.dataReference(unsafe arguments[0]),

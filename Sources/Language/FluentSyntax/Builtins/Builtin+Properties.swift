@@ -56,6 +56,11 @@ extension Builtin {
     /// Whether it only builds or reads a value of a service, so that any host can evaluate it.
     package var isServiceValue: Bool { self.handler == .services && self.context == .outsideJobs }
 
+    /// Whether a task or a transient actor passes it to the environment of its services.
+    package var isExternalCall: Bool {
+        self.handler == .services || self.handler == .http || (self.handler == .cluster && self.context == .topLevelOrTask)
+    }
+
     package var isRoute: Bool { [.getRoute, .postRoute, .putRoute, .patchRoute, .deleteRoute].contains(self) }
 
     /// Whether its name stands for a middleware function.

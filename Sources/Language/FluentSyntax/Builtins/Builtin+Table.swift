@@ -310,6 +310,14 @@ extension Builtin {
         case .healthStatus: .serviceCall("health-status", 1...1, "check", .reads)
         case .withCircuitBreaker: .serviceCall("with-circuit-breaker", 1...2, "breaker body…", .writes)
         case .circuitState: .serviceCall("circuit-state", 1...1, "breaker", .reads)
+        // Outbound HTTP
+        case .httpGet:
+            Row("http-get", 1...2, "url [options]", .http, [.reads, .writes, .external], .blocking, .host)
+                .accepting(options: Self.httpOptionNames)
+        case .httpPost:
+            Row("http-post", 2...3, "url body [options]", .http, [.reads, .writes, .external], .blocking, .host)
+                .accepting(options: Self.httpOptionNames)
+        case .httpRequest: Row("http-request", 1...1, "request", .http, [.reads, .writes, .external], .blocking, .host)
 
         // Transactional store
         case .putEntry:

@@ -209,6 +209,9 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case healthStatus
     case withCircuitBreaker
     case circuitState
+    case httpGet
+    case httpPost
+    case httpRequest
 }
 
 extension Builtin {

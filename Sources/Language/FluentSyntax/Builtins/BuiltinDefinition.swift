@@ -17,6 +17,8 @@ package struct BuiltinDefinition: Sendable {
         case actors
         /// Services, their requests and calls, health checks and circuit breakers.
         case services
+        /// The HTTP client.
+        case http
         /// The transactional store. The first argument has the given form.
         case store(DataForm)
         /// The compiler turns the call into instructions that open and commit a transaction.

@@ -77,6 +77,9 @@ struct ProgramHost: ~Copyable, MachineHost {
         case .services where builtin.effects.contains(.defines):
             return try self.actors.defineTasks(builtin, arguments, at: range, in: &arena)
         case .services: return try self.services.perform(builtin, arguments, at: range, in: &arena)
+        case .http:
+            let http = HTTPBuiltins(context: self.context, journal: self.journal, deadline: self.services.deadline)
+            return try http.perform(builtin, arguments, at: range, in: &arena)
         case .store, .mapLookup: return try self.data.perform(builtin, arguments, at: range, in: &arena)
         case .pure, .machine, .operator, .transaction: throw builtin.unavailableAtTopLevel(at: range)
         }

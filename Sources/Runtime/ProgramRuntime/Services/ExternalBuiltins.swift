@@ -1,16 +1,29 @@
 package import ClusterService
+internal import CoreTypes
 package import Engine
 package import FluentSyntax
+internal import HTTPCalls
+internal import HTTPCore
+internal import Platform
 
 /// Evaluates, for a waiting task or clause, the builtins that belong to other components.
 package struct ExternalBuiltins: Sendable {
     /// Nil for a cluster of one.
     private let status: (@Sendable (@escaping @Sendable (NodeStatus) -> Void) -> Void)?
 
-    init() { self.status = nil }
+    /// Whether HTTP calls obey the allow-list of a node.
+    private let isRestricted: Bool
+
+    /// The arguments of a call are at most as large as a message, but decoded values take more room.
+    private static let argumentBytesLimit = 64 << 20
+
+    init() { (self.status, self.isRestricted) = (nil, false) }
 
     /// Uses a node of this process.
-    package init(node: ClusterNode) { self.status = { give in node.post { give($0.status) } } }
+    package init(node: ClusterNode) {
+        self.status = { give in node.post { give($0.status) } }
+        self.isRestricted = true
+    }
 
     /// `arguments` is an encoded list.
     @Sendable package func perform(
@@ -19,10 +32,48 @@ package struct ExternalBuiltins: Sendable {
         for call: ExternalCall,
         _ completion: @escaping @Sendable (CallOutcome) -> Void
     ) {
+        guard builtin.handler != .http else { return self.send(builtin, arguments, for: call, completion) }
         let answer: @Sendable (NodeStatus) -> Void = { status in
             let json = ClusterBuiltins.json(answering: builtin, from: status)
             completion(.built { arena throws(EvaluationError.Code) in try arena.value(ofJSON: json) })
         }
         if let status = self.status { status(answer) } else { answer(.ofOne) }
+    }
+
+    private func send(
+        _ builtin: Builtin,
+        _ arguments: [UInt8],
+        for call: ExternalCall,
+        _ completion: @escaping @Sendable (CallOutcome) -> Void
+    ) {
+        // The caller attaches its own position to an error.
+        let nowhere = SourceRange(start: 0, end: 0)
+        var request: OutboundRequest
+        do throws(EvaluationError) {
+            var arena = Arena(limitBytes: Self.argumentBytesLimit)
+            let list = try EvaluationError.locating(at: nowhere) { () throws(EvaluationError.Code) in
+                try ValueCodec.value(of: arguments, in: &arena)
+            }
+            request = try OutboundRequest(builtin, (0..<list.count).map { list.elements[$0] }, at: nowhere)
+            extendLifetime(arena)
+        } catch {
+            return completion(.failure(error.code))
+        }
+        request.traceparent = call.trace?.traceparent
+        request.limitTimeout(to: call.deadline)
+        let client: OutboundClient = self.isRestricted ? .restricted : .shared
+        client.send(request) { result in
+            switch result {
+            case .failure(let error): completion(.failure(error.code))
+            case .success(let response):
+                completion(
+                    .built { arena throws(EvaluationError.Code) in
+                        do throws(EvaluationError) { return try response.value(at: nowhere, in: &arena) } catch {
+                            throw error.code
+                        }
+                    }
+                )
+            }
+        }
     }
 }
