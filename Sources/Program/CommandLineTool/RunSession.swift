@@ -54,7 +54,8 @@ struct RunSession {
             let file = try program()
             let problems = file.program.parameters.problems(with: options.parameters.keys, in: [file.source.name])
             guard problems.isEmpty else { return self.refuse(problems) }
-            let unheeded = file.program.keepsData ? streamOptions.filter { $0 != "--state" } : streamOptions
+            let usesState = file.program.keepsData || file.program.definesRaftNode
+            let unheeded = usesState ? streamOptions.filter { $0 != "--state" } : streamOptions
             guard unheeded.isEmpty || file.program.definesStream else {
                 return self.refuse([Self.refusal(of: unheeded, in: file.source.name)])
             }

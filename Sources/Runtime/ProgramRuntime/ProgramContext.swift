@@ -53,9 +53,6 @@ final class ProgramContext: Sendable {
 
     var keepsData: Bool { self.program.keepsData }
 
-    /// Whether the program keeps by itself what a cluster would, and so is the only node.
-    var isClusterOfOne: Bool { self.membership.access == nil && self.keepsData && !self.program.joinsCluster }
-
     var lambdaIndex: LambdaIndex {
         self.lambdas.withLock { lambdas in
             let known = lambdas ?? LambdaIndex(self.program)

@@ -3,6 +3,8 @@ package import FluentSyntax
 extension Program {
     package var joinsCluster: Bool { self.forms.contains { $0.containsAny { $0.builtin == .clusterJoin } } }
 
+    package var definesRaftNode: Bool { self.forms.contains { $0.containsAny { $0.builtin == .raftNode } } }
+
     /// For each form whether the actors above it must run by then.
     ///
     /// They begin as late as they can: with all that is defined until then, and in the cluster that was joined.

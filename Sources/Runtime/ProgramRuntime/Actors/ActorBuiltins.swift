@@ -131,6 +131,7 @@ struct ActorBuiltins {
 
     private func check(_ node: String, at range: SourceRange) throws(EvaluationError) {
         guard let names = try self.nodeNames(at: range) else {
+            guard node != "\(NodeStatus.ofOne.node)" else { return }
             return self.context.observer.log(.warning, "spawn-actor: there is no node \(node) here, only this process")
         }
         guard !names.joined().contains(node) else { return }
