@@ -169,16 +169,18 @@ import Testing
         #expect(definition.output.arguments == [.string(Array("out-2".utf8))])
     }
 
-    @Test(arguments: [
-        ("(cluster:nodes)", "no cluster"), ("(raft:read (raft:node \"a\") \"k\")", "no cluster"),
-    ])
-    func `without a cluster a program is told how to get one`(program: String, reason: String) throws {
-        let outcome = try MemoryCluster.outcome(of: program, options: RunOptions(), observer: Recorder())
+    @Test func `a program that runs on a cluster passes cluster:join`() throws {
+        let run = try MemoryCluster().run(#"(cluster:join "shop" :seeds ["a:1"]) (println (cluster:node-count))"#)
 
-        guard case .failed(let text) = outcome else {
-            Issue.record("\(outcome)")
-            return
-        }
-        #expect(text.contains(reason) && text.contains("weir eval"))
+        #expect(run.lines == ["2"])
+    }
+
+    @Test func `a program that runs on a cluster cannot join one with another name`() throws {
+        var options = RunOptions()
+        options.access = MemoryCluster(name: "staging")
+
+        let outcome = try MemoryCluster.outcome(of: #"(cluster:join "shop")"#, options: options, observer: Recorder())
+
+        #expect("\(outcome)".contains("was submitted to the cluster"))
     }
 }

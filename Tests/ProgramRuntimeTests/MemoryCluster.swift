@@ -25,6 +25,9 @@ final class MemoryCluster: ClusterAccess {
     }
 
     private let state = Mutex(State())
+    private let name: String?
+
+    init(name: String? = nil) { self.name = name }
 
     var submitted: [JobSubmission] { self.state.withLock { $0.submitted } }
     var times: [String: GroupTimes] { self.state.withLock { $0.times } }
@@ -82,7 +85,7 @@ final class MemoryCluster: ClusterAccess {
                 works: true
             )
         }
-        return NodeStatus(cluster: "c", node: 1, nodes: nodes, groups: [])
+        return NodeStatus(cluster: "c", name: self.name, node: 1, nodes: nodes, groups: [])
     }
 
     func makeGroup(_ name: String, times: GroupTimes?) throws(ClusterError) {

@@ -102,7 +102,8 @@ extension ClusterNode {
                 if host.group == Self.metadataGroup { self.directoryChanged() } else { self.tellService(of: host) }
                 self.wakeWaiters { $0.group == host.group }
             case .opened: if host.group == Self.metadataGroup { self.noteMetadata() }
-            case .becameLeader(let term): self.log("this node leads \(self.title(of: host)) in term \(term)")
+            case .becameLeader(let term):
+                if !self.configuration.isAlone { self.log("this node leads \(self.title(of: host)) in term \(term)") }
             case .steppedDown(let term):
                 self.log("this node doesn't lead \(self.title(of: host)) any more, since term \(term)")
                 self.tellService(of: host)

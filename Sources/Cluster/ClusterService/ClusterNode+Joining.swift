@@ -34,7 +34,7 @@ extension ClusterNode {
             try file.write(self.identity)
         }
         if self.configuration.seeds.isEmpty {
-            self.tellOfFounding()
+            if !self.configuration.isAlone { self.tellOfFounding() }
             self.found()
         } else {
             do {

@@ -4,10 +4,10 @@ package import JobExecution
 package import JobsCore
 package import RaftKV
 
-/// A cluster as a program acts on it: through a node in this process, or one that is asked over HTTP.
+/// The members and the Raft key-value groups of a cluster, which may be a cluster of one.
 ///
-/// Calls wait for the answer; not from an event loop.
-package protocol ClusterAccess: Sendable {
+/// Calls block, so they must not be made from an event loop.
+package protocol GroupAccess: Sendable {
     /// What the node knows that is asked.
     func status() throws(ClusterError) -> NodeStatus
 
@@ -18,7 +18,10 @@ package protocol ClusterAccess: Sendable {
     func item(of key: [UInt8], in group: String, isStale: Bool) throws(ClusterError) -> KeyValueStore.Item?
     func change(_ command: KeyValueCommand, in group: String) throws(ClusterError) -> KeyValueOutcome
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage
+}
 
+/// A cluster as a program acts on it: through a node in this process, or one that is asked over HTTP.
+package protocol ClusterAccess: GroupAccess {
     /// `isStream`: Whether the job is one.
     ///
     /// - Returns: The job's id, as people name it.

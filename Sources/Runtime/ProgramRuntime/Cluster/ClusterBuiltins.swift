@@ -33,11 +33,8 @@ struct ClusterBuiltins {
         case .clusterLeader:
             return try self.value(of: try self.status(at: range).nodes.first(where: \.leads), in: &arena, at: range)
         case .clusterOnNodeJoin, .clusterOnNodeLeave:
-            // Nobody comes or goes.
-            if self.context.isClusterOfOne { return .nil }
             let isArrival = builtin == .clusterOnNodeJoin
-            self.forms.add(.init(function: Int(arguments[1].integer), hearsOfArrivals: isArrival, range: range))
-            self.forms.note(try self.status(at: range).nodes)
+            try self.add(.init(function: Int(arguments[1].integer), hearsOfArrivals: isArrival, range: range))
             return .nil
         case .raftNode: return try self.defineRaftNode(arguments, at: range)
         case .raftPropose: return Value(try self.propose(arguments, at: range))
@@ -59,6 +56,12 @@ struct ClusterBuiltins {
 
     private func upNodes(at range: SourceRange) throws(EvaluationError) -> [NodeStatus.Node] {
         try self.status(at: range).nodes.filter(\.isUp)
+    }
+
+    private mutating func add(_ hook: ClusterForms.Hook) throws(EvaluationError) {
+        guard !self.context.isClusterOfOne else { return self.forms.deferredHooks.append(hook) }
+        self.forms.add(hook)
+        self.forms.note(try self.status(at: hook.range).nodes)
     }
 
     /// Sees who has come and gone, where the program wants to hear of that.
@@ -117,13 +120,14 @@ struct ClusterBuiltins {
 
     // MARK: Joining
 
-    private func join(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
+    private mutating func join(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
         guard arguments[0].isText else {
             throw self.invalid(.clusterJoin, "the cluster's name must be text", at: range)
         }
         let wish = try self.wish(arguments[0].text.string, arguments.count > 1 ? arguments[1] : .nil, at: range)
         guard let joining = self.context.options.joining else {
-            throw EvaluationError(.host(message: "this program runs on a cluster already"), at: range)
+            try self.checkIsMember(of: wish.clusterName, at: range)
+            return .nil
         }
         do throws(ClusterError) {
             try self.context.membership.join { () throws(ClusterError) in
@@ -132,7 +136,20 @@ struct ClusterBuiltins {
         } catch {
             throw EvaluationError(.host(message: "\(error)"), at: range)
         }
+        for hook in exchange(&self.forms.deferredHooks, with: []) { try self.add(hook) }
         return .nil
+    }
+
+    /// A submitted program is a member already, so `cluster:join` only checks the name of its cluster.
+    private func checkIsMember(of name: String, at range: SourceRange) throws(EvaluationError) {
+        if let actual = try self.status(at: range).name, actual != name {
+            let message = "can't join '\(name)': this program was submitted to the cluster '\(actual)'"
+            throw EvaluationError(.host(message: message), at: range)
+        }
+        self.context.observer.log(
+            .info,
+            "cluster:join: the program runs on a cluster already, so the options are ignored"
+        )
     }
 
     private func wish(_ name: String, _ options: Value, at range: SourceRange) throws(EvaluationError) -> JoinWish {

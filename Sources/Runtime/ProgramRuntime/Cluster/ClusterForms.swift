@@ -36,6 +36,9 @@ struct ClusterForms {
     /// The Raft node whose function is being called: files have its name.
     var running: Int?
     private(set) var hooks: [Hook] = []
+
+    /// Hooks of a cluster of one, which take effect if the program joins a cluster later.
+    var deferredHooks: [Hook] = []
     private var events: [Event] = []
 
     /// The nodes that were up at the last look; nil before the first.

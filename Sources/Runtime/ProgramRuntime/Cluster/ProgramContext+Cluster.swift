@@ -1,5 +1,6 @@
 internal import ClusterService
 internal import FluentSyntax
+internal import JobExecution
 internal import Platform
 
 extension ProgramContext {
@@ -7,15 +8,33 @@ extension ProgramContext {
     private static var tries: Int { 40 }
     private static var pauseMilliseconds: Int64 { 250 }
 
+    /// Whether the program has no cluster, and so is the only node of its own.
+    ///
+    /// A program in a worker process is not: its cluster exists, although the program cannot reach it.
+    var isClusterOfOne: Bool {
+        if case .nowhere = self.options.actors { false } else { self.membership.access == nil }
+    }
+
+    private func groups(at range: SourceRange) throws(EvaluationError) -> any GroupAccess {
+        if let access = self.membership.access { return access }
+        guard self.isClusterOfOne else {
+            let message = "a submitted program with streams can't use cluster: and raft: forms; submit two programs"
+            throw EvaluationError(.host(message: message), at: range)
+        }
+        let directory = self.options.streaming.stateDirectory.map { "\($0)/.raft" }
+        do throws(ClusterError) {
+            return try self.membership.ownGroups(in: directory) { [observer] in observer.log(.warning, $0) }
+        } catch {
+            throw EvaluationError(.host(message: error.description), at: range)
+        }
+    }
+
     /// Asks the program's cluster; what fails for now is asked again, and so must do no harm twice.
     func askCluster<Answer>(
         _ range: SourceRange,
-        _ body: (any ClusterAccess) throws(ClusterError) -> Answer
+        _ body: (any GroupAccess) throws(ClusterError) -> Answer
     ) throws(EvaluationError) -> Answer {
-        guard let access = self.membership.access else {
-            let message = "this program has no cluster: run it with 'weir eval', or let it begin with (cluster:join …)"
-            throw EvaluationError(.host(message: message), at: range)
-        }
+        let access = try self.groups(at: range)
         let pause = Wakeup()
         var doubt: ClusterError?
         for _ in 0..<Self.tries {

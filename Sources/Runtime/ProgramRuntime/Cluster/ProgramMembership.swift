@@ -25,6 +25,9 @@ final class ProgramMembership: Sendable {
     private let given: (any ClusterAccess)?
     private let joined = Mutex<(any ClusterMembership)?>(nil)
 
+    /// The groups of a program without a cluster; nil until the first is used.
+    private let own = Mutex<(any GroupAccess)?>(nil)
+
     init(_ given: (any ClusterAccess)?) { self.given = given }
 
     /// Nil for a program without a cluster.
@@ -33,15 +36,38 @@ final class ProgramMembership: Sendable {
     /// The exact data of the cluster that was joined.
     var data: (any DataLog)? { self.joined.withLock { $0?.data } }
 
+    /// Returns the groups of a program without a cluster, which are kept in memory if `directory` is nil.
+    func ownGroups(
+        in directory: String?,
+        warn: @escaping @Sendable (String) -> Void
+    ) throws(ClusterError) -> any GroupAccess {
+        try self.own.withLock { own throws(ClusterError) in
+            if let own { return own }
+            let groups: any GroupAccess =
+                if let directory { try StoredGroups(directory: directory, warn: warn) } else { MemoryGroups() }
+            own = groups
+            return groups
+        }
+    }
+
     /// - Throws: It is a member already, or can't be one.
     func join(_ make: () throws(ClusterError) -> any ClusterMembership) throws(ClusterError) {
         guard self.joined.withLock({ $0 == nil }) else {
             throw .refused("can't join a second cluster: a program belongs to one")
         }
+        guard self.own.withLock({ $0 == nil }) else {
+            throw .refused(
+                "can't join a cluster after a Raft node was defined, because its data would stay in this process; "
+                    + "move cluster:join before define-raft-node"
+            )
+        }
         let node = try make()
         self.joined.withLock { $0 = node }
     }
 
-    /// Leaves the cluster that was joined.
-    func end() { self.joined.withLock { $0.take() }?.leave() }
+    /// Leaves the cluster that was joined, or closes the program's own groups.
+    func end() {
+        self.joined.withLock { $0.take() }?.leave()
+        (self.own.withLock { $0.take() } as? StoredGroups)?.close()
+    }
 }
