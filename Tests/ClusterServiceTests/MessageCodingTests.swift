@@ -27,8 +27,11 @@ import Testing
         .sync(isAnswer: true),
     ])
     func `a gossip message comes out as it went in`(body: GossipMessage.Body) {
-        let record = MemberRecord(id: NodeID(node: 1), status: .suspect, refutation: 3, accuser: NodeID(node: 2))
-        let message = GossipMessage(sender: NodeID(node: 1), receiver: NodeID(node: 2), body: body, updates: [record])
+        var record = MemberRecord(id: NodeID(node: 1), status: .suspect, refutation: 3, accuser: NodeID(node: 2))
+        record.signature = OriginSignature(certificate: [1], bytes: [2])
+        var message = GossipMessage(sender: NodeID(node: 1), receiver: NodeID(node: 2), body: body, updates: [record])
+        message.relayed = RelayedProbe(requester: record.id, target: NodeID(node: 3), sequence: 4)
+        message.relayed?.signature = OriginSignature(certificate: [5], bytes: [6])
 
         #expect(GossipMessage(message.encoded, from: message.sender) == message)
     }

@@ -136,6 +136,60 @@ import Testing
         }
     }
 
+    @Test func `an accusation with the largest number neither exhausts the numbers nor is final`() {
+        var member = Self.member(knowing: 2)
+        let accusations = [Self.own, Self.node(2)].map {
+            MemberRecord(id: $0, status: .unreachable, refutation: .max, accuser: Self.node(1))
+        }
+
+        _ = member.step(.received(Self.message(.ping(sequence: 1), from: 1, accusations)))
+
+        #expect(member.refutation == GossipMember.refutationStepLimit + 1)
+        #expect(member.members.allSatisfy { $0.status == .alive })
+    }
+
+    @Test func `an accusation of a later incarnation does not evict a member`() {
+        var member = Self.member(knowing: 2)
+        let accusation = MemberRecord(id: NodeID(node: 2, incarnation: 9), status: .suspect, accuser: Self.node(1))
+
+        _ = member.step(.received(Self.message(.ping(sequence: 1), from: 1, [accusation])))
+
+        #expect(member.members.map(\.id) == [Self.node(1), Self.node(2)])
+    }
+
+    @Test func `an accusation from before a restart has no effect when it is replayed`() {
+        var member = Self.member(knowing: 2)
+        let earlier = GossipMember(id: Self.node(2), seed: 1, startCount: 1).refutation + 1_000
+        let accusation = MemberRecord(id: Self.node(2), status: .unreachable, refutation: earlier, accuser: Self.own)
+        let restarted = GossipMember(id: Self.node(2), seed: 1, startCount: 2)
+        _ = member.step(.received(Self.message(.sync(isAnswer: true), from: 2, [restarted.ownRecord])))
+
+        _ = member.step(.received(Self.message(.ping(sequence: 1), from: 1, [accusation])))
+
+        #expect(member.members.allSatisfy { $0.status == .alive })
+    }
+
+    @Test func `a member whose start counter was restored from a backup still refutes`() {
+        var member = GossipMember(id: Self.own, seed: 1, startCount: 2)
+        let later = GossipMember(id: Self.own, seed: 1, startCount: 50).refutation
+        let accusation = MemberRecord(id: Self.own, status: .unreachable, refutation: later, accuser: Self.node(1))
+
+        _ = member.step(.received(Self.message(.ping(sequence: 1), from: 1, [accusation])))
+
+        #expect(member.ownRecord.overrides(accusation))
+    }
+
+    @Test func `an unverified refutation changes nothing, and its member is asked directly`() {
+        var member = Self.member(knowing: 2)
+        _ = member.step(.refused(Self.node(2)))
+
+        let sent = Self.sent(member.step(.unverified(MemberRecord(id: Self.node(2), refutation: 1))))
+
+        #expect(member.members.last?.status == .unreachable)
+        #expect(sent.map(\.receiver) == [Self.node(2)])
+        #expect(sent.first?.updates.first?.status == .unreachable)
+    }
+
     /// Lifeguard, the buddy system.
     @Test func `a suspect hears of it with the next message to it`() {
         var member = Self.member(knowing: 2)

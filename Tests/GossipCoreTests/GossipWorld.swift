@@ -9,6 +9,9 @@ struct GossipWorld {
     private var isRunning: [Bool] = []
     private var messages: [(at: Int64, message: GossipMessage)] = []
     private var random: SplitMix64
+
+    /// When each paused member continues; its messages wait until then, as in a socket.
+    private var pausedUntil: [NodeID: Int64] = [:]
     var lossPercent = 0
     var delayMaximum: Int64 = 20
 
@@ -37,6 +40,12 @@ struct GossipWorld {
 
     mutating func resume(_ index: Int) { self.isRunning[index] = true }
 
+    mutating func pause(_ index: Int, for duration: Int64) {
+        self.pausedUntil[self.members[index].id] = self.now + duration
+    }
+
+    private func isPaused(_ node: NodeID) -> Bool { self.now < self.pausedUntil[node] ?? 0 }
+
     mutating func step(_ index: Int, _ input: GossipMember.Input) {
         let id = self.members[index].id
         for effect in self.members[index].step(input) {
@@ -54,13 +63,24 @@ struct GossipWorld {
     mutating func run(until end: Int64) {
         while self.now < end {
             self.now += Self.tickInterval
-            let due = self.messages.filter { $0.at <= self.now }.sorted { $0.at < $1.at }
-            self.messages.removeAll { $0.at <= self.now }
+            // The worst order for a member that continues: its timer fires before it reads what has arrived.
+            for index in self.members.indices where self.isRunning[index] {
+                if self.pausedUntil[self.members[index].id].map({ $0 <= self.now }) == true {
+                    self.pausedUntil[self.members[index].id] = nil
+                    self.step(index, .tick(now: self.now))
+                }
+            }
+            let waiting = self.messages.filter { $0.at > self.now || self.isPaused($0.message.receiver) }
+            let due = self.messages.filter { $0.at <= self.now && !self.isPaused($0.message.receiver) }
+                .sorted { $0.at < $1.at }
+            self.messages = waiting
             for (_, message) in due {
                 let index = self.members.firstIndex { $0.id == message.receiver }
                 if let index, self.isRunning[index] { self.step(index, .received(message)) }
             }
-            for index in self.members.indices where self.isRunning[index] { self.step(index, .tick(now: self.now)) }
+            for index in self.members.indices where self.isRunning[index] && !self.isPaused(self.members[index].id) {
+                self.step(index, .tick(now: self.now))
+            }
         }
     }
 

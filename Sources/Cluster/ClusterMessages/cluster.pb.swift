@@ -784,6 +784,12 @@ package struct Weir_Cluster_GossipUpdate: ProtobufMessage {
         set { self.body = .sync(newValue) }
     }
     package var updates: [Weir_Cluster_MemberRecord] = []
+    private var storedRelayed: Weir_Cluster_RelayedProbe?
+    package var hasRelayed: Bool { self.storedRelayed != nil }
+    package var relayed: Weir_Cluster_RelayedProbe {
+        get { self.storedRelayed ?? Weir_Cluster_RelayedProbe() }
+        set { self.storedRelayed = newValue }
+    }
 
     package init() {}
 
@@ -796,6 +802,7 @@ package struct Weir_Cluster_GossipUpdate: ProtobufMessage {
         case 40: self.negativeAcknowledgement = try reader.readVarint()
         case 48: self.sync = try reader.readVarint() != 0
         case 58: self.updates.append(try reader.readMessage(into: Weir_Cluster_MemberRecord()))
+        case 66: self.relayed = try reader.readMessage(into: self.relayed)
         default: return false
         }
         return true
@@ -809,6 +816,70 @@ package struct Weir_Cluster_GossipUpdate: ProtobufMessage {
         if case .negativeAcknowledgement(let value)? = self.body { writer.write(varint: value, tag: 40) }
         if case .sync(let value)? = self.body { writer.write(varint: value ? 1 : 0, tag: 48) }
         for value in self.updates { writer.write(message: value, tag: 58) }
+        if let value = self.storedRelayed { writer.write(message: value, tag: 66) }
+    }
+}
+
+package struct Weir_Cluster_OriginSignature: ProtobufMessage {
+    package var certificate: [UInt8] = []
+    package var signature: [UInt8] = []
+
+    package init() {}
+
+    package mutating func read(tag: UInt64, from reader: inout ProtobufReader) throws(ProtobufError) -> Bool {
+        switch tag {
+        case 10: self.certificate = try reader.readBytes()
+        case 18: self.signature = try reader.readBytes()
+        default: return false
+        }
+        return true
+    }
+
+    package func write(to writer: inout ProtobufWriter) {
+        if self.certificate != [] { writer.write(bytes: self.certificate, tag: 10) }
+        if self.signature != [] { writer.write(bytes: self.signature, tag: 18) }
+    }
+}
+
+package struct Weir_Cluster_RelayedProbe: ProtobufMessage {
+    private var storedRequester: Weir_Cluster_NodeID?
+    package var hasRequester: Bool { self.storedRequester != nil }
+    package var requester: Weir_Cluster_NodeID {
+        get { self.storedRequester ?? Weir_Cluster_NodeID() }
+        set { self.storedRequester = newValue }
+    }
+    private var storedTarget: Weir_Cluster_NodeID?
+    package var hasTarget: Bool { self.storedTarget != nil }
+    package var target: Weir_Cluster_NodeID {
+        get { self.storedTarget ?? Weir_Cluster_NodeID() }
+        set { self.storedTarget = newValue }
+    }
+    package var sequence: UInt64 = 0
+    private var storedOrigin: Weir_Cluster_OriginSignature?
+    package var hasOrigin: Bool { self.storedOrigin != nil }
+    package var origin: Weir_Cluster_OriginSignature {
+        get { self.storedOrigin ?? Weir_Cluster_OriginSignature() }
+        set { self.storedOrigin = newValue }
+    }
+
+    package init() {}
+
+    package mutating func read(tag: UInt64, from reader: inout ProtobufReader) throws(ProtobufError) -> Bool {
+        switch tag {
+        case 10: self.requester = try reader.readMessage(into: self.requester)
+        case 18: self.target = try reader.readMessage(into: self.target)
+        case 24: self.sequence = try reader.readVarint()
+        case 34: self.origin = try reader.readMessage(into: self.origin)
+        default: return false
+        }
+        return true
+    }
+
+    package func write(to writer: inout ProtobufWriter) {
+        if let value = self.storedRequester { writer.write(message: value, tag: 10) }
+        if let value = self.storedTarget { writer.write(message: value, tag: 18) }
+        if self.sequence != 0 { writer.write(varint: self.sequence, tag: 24) }
+        if let value = self.storedOrigin { writer.write(message: value, tag: 34) }
     }
 }
 
@@ -835,6 +906,12 @@ package struct Weir_Cluster_MemberRecord: ProtobufMessage {
         get { self.storedAccuser ?? Weir_Cluster_NodeID() }
         set { self.storedAccuser = newValue }
     }
+    private var storedOrigin: Weir_Cluster_OriginSignature?
+    package var hasOrigin: Bool { self.storedOrigin != nil }
+    package var origin: Weir_Cluster_OriginSignature {
+        get { self.storedOrigin ?? Weir_Cluster_OriginSignature() }
+        set { self.storedOrigin = newValue }
+    }
 
     package init() {}
 
@@ -844,6 +921,7 @@ package struct Weir_Cluster_MemberRecord: ProtobufMessage {
         case 16: self.status = Status(rawValue: try reader.readVarint())
         case 24: self.refutation = try reader.readVarint()
         case 34: self.accuser = try reader.readMessage(into: self.accuser)
+        case 42: self.origin = try reader.readMessage(into: self.origin)
         default: return false
         }
         return true
@@ -854,6 +932,7 @@ package struct Weir_Cluster_MemberRecord: ProtobufMessage {
         if self.status != Status(rawValue: 0) { writer.write(varint: self.status.rawValue, tag: 16) }
         if self.refutation != 0 { writer.write(varint: self.refutation, tag: 24) }
         if let value = self.storedAccuser { writer.write(message: value, tag: 34) }
+        if let value = self.storedOrigin { writer.write(message: value, tag: 42) }
     }
 }
 

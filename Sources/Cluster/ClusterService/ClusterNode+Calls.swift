@@ -198,7 +198,23 @@ extension ClusterNode {
 
     /// The connection is gone on which calls were sent: commands may have arrived, queries are asked again.
     func callsLost(to node: ReplicaID, wereSent: Bool) {
-        for number in self.calls.numbers(where: { $0.place == .sent(to: node) }) {
+        self.abandon(self.calls.numbers { $0.place == .sent(to: node) }, wereSent: wereSent)
+    }
+
+    /// Stops waiting for unreachable nodes that no longer lead, because a silent connection stays open for seconds.
+    func abandonCallsToLostLeaders() {
+        guard !self.unreachable.isEmpty else { return }
+        let lost = self.calls.numbers { call in
+            guard case .sent(let node) = call.place, self.unreachable.contains(node) else { return false }
+            // While a connection is being made, its outcome decides whether the call was sent at all.
+            guard case .open? = self.links[node]?.state else { return false }
+            return self.hosts[call.group]?.replica?.leader != node
+        }
+        self.abandon(lost, wereSent: true)
+    }
+
+    private func abandon(_ numbers: [UInt64], wereSent: Bool) {
+        for number in numbers {
             if wereSent, case .command = self.calls[number]?.request {
                 self.finish(number, .failure(.unknownOutcome))
             } else {

@@ -157,12 +157,8 @@ extension ClusterNode {
             guard let host = self.host(ofGroup: encoded.group) else { return }
             self.perform(host.step(.received(message)), of: host)
         case .gossip(let encoded):
-            let timestamp = message.timestamp
-            guard let message = GossipMessage(encoded, from: sender) else {
-                throw .unexpected("node \(sender) sent gossip that can't be read")
-            }
-            self.clocks.note(timestamp, of: sender, at: self.configuration.clock.millisecondsSince1970)
-            self.perform(self.gossip.step(.received(message)))
+            try self.take(encoded, from: sender)
+            self.clocks.note(message.timestamp, of: sender, at: self.configuration.clock.millisecondsSince1970)
         case .call(let call): self.take(call, from: sender)
         case .answer(let answer): self.take(answer, from: sender)
         // Tasks bridge from the event loop.
@@ -215,28 +211,6 @@ extension ClusterNode {
             return
         }
         self.leave()
-    }
-
-    /// What gossip wants done.
-    func perform(_ effects: [GossipMember.Effect]) {
-        for effect in effects {
-            switch effect {
-            case .send(let message): self.send(.gossip(message.encoded), to: message.receiver)
-            case .changed(let record): self.noteReachability(record)
-            }
-        }
-    }
-
-    private func noteReachability(_ record: MemberRecord) {
-        switch record.status {
-        case .alive, .suspect:
-            guard self.unreachable.remove(record.id) != nil else { return }
-            self.log("node \(record.id) answers again")
-        case .unreachable, .left:
-            guard self.unreachable.insert(record.id).inserted else { return }
-            self.log("node \(record.id) doesn't answer")
-        }
-        self.tellMembers()
     }
 }
 
@@ -338,7 +312,11 @@ final class InboundConnection: ChannelInboundHandler {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        self.node.assumeIsolated { $0.flushLinks() }
+        self.node.assumeIsolated { [peer = self.peer] node in
+            // Part of a large message is a sign of life too, and heartbeats may be queued after it.
+            if let peer { node.recentSenders.insert(peer) }
+            node.flushLinks()
+        }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

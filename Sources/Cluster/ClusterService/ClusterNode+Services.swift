@@ -63,13 +63,14 @@ extension ClusterNode {
 
     /// Without a leader for so long a node does nothing more for a group.
     ///
-    /// Elections take less, and others need longer to notice that a silent node is gone: they begin what it did.
+    /// Elections take less. A voter that hears no majority stops earlier, before the others take over its work.
     private static let cutOffMilliseconds: Int64 = 3_000
 
     /// Looks which groups are led.
     func noteSilence() {
         for host in self.hosts.values {
-            let isCutOff = self.now - host.ledAt >= Self.cutOffMilliseconds
+            let isIsolated = self.isInMinority && host.replica?.leader == nil
+            let isCutOff = isIsolated || self.now - host.ledAt >= Self.cutOffMilliseconds
             guard isCutOff != host.isCutOff else { continue }
             host.isCutOff = isCutOff
             if isCutOff {

@@ -52,6 +52,16 @@ package actor ClusterNode {
     var listedAddresses: [ReplicaID: String] = [:]
     var gossip: GossipMember
 
+    /// Nil if this node has no credentials.
+    var authenticator: GossipAuthenticator?
+
+    /// The nodes from which bytes have arrived since the last tick of gossip.
+    var recentSenders: Set<ReplicaID> = []
+
+    /// Whether this node is a voter that does not hear a majority of the voters.
+    var isInMinority = false
+    var statusChangeCounts: [MemberRecord.Status: Int] = [:]
+
     /// Whom gossip has been told of.
     var introduced: Set<ReplicaID> = []
     var unreachable: Set<ReplicaID> = []
@@ -175,7 +185,7 @@ package actor ClusterNode {
         self.id = ReplicaID(self.identity.id)
         self.tellOfLabels()
         for node in self.identity.nodes { self.learn(ReplicaID(node.id), node.address) }
-        self.gossip = GossipMember(id: self.id, configuration: self.configuration.gossip, seed: self.random.next())
+        self.startGossip()
         try self.open(Self.metadataGroup, of: nil, founding: founding)
         try self.openKnownGroups()
         self.perform(self.gossip.step(.tick(now: self.now)))
@@ -258,8 +268,11 @@ package actor ClusterNode {
         self.noteSilence()
         self.compareClocks()
         for service in self.services { service.ticked(self) }
-        if self.tickCount % Self.ticksPerGossip == 0 { self.perform(self.gossip.step(.tick(now: now))) }
-        if self.tickCount % Self.ticksPerLook == 0 { self.lookAtViews() }
+        let hasLostNode = self.tickCount % Self.ticksPerGossip == 0 && self.tickGossip(now: now)
+        if hasLostNode || self.tickCount % Self.ticksPerLook == 0 {
+            self.lookAtViews()
+            self.abandonCallsToLostLeaders()
+        }
         // tidy:allow bridges from the event loop
         if self.tickCount % Self.ticksPerRenewal == 1 { Task { await self.renewCertificateIfDue() } }
         self.retryCalls()

@@ -21,6 +21,12 @@ extension GossipMessage {
             case .sync(let isAnswer): .sync(isAnswer)
             }
         message.updates = self.updates.map { Weir_Cluster_MemberRecord($0) }
+        if let probe = self.relayed {
+            message.relayed.requester = Weir_Cluster_NodeID(probe.requester)
+            message.relayed.target = Weir_Cluster_NodeID(probe.target)
+            message.relayed.sequence = probe.sequence
+            if let signature = probe.signature { message.relayed.origin = signature.encoded }
+        }
         return message
     }
 
@@ -39,6 +45,24 @@ extension GossipMessage {
         let updates = message.updates.compactMap { MemberRecord($0) }
         guard updates.count == message.updates.count else { return nil }
         self.init(sender: sender, receiver: NodeID(message.receiver), body: body, updates: updates)
+        guard message.hasRelayed else { return }
+        let probe = message.relayed
+        self.relayed = RelayedProbe(
+            requester: NodeID(probe.requester),
+            target: NodeID(probe.target),
+            sequence: probe.sequence,
+            signature: probe.hasOrigin ? OriginSignature(probe.origin) : nil
+        )
+    }
+}
+
+extension OriginSignature {
+    fileprivate var encoded: Weir_Cluster_OriginSignature {
+        .with { ($0.certificate, $0.signature) = (self.certificate, self.bytes) }
+    }
+
+    fileprivate init(_ message: Weir_Cluster_OriginSignature) {
+        self.init(certificate: message.certificate, bytes: message.signature)
     }
 }
 
@@ -55,6 +79,7 @@ extension Weir_Cluster_MemberRecord {
             }
         self.refutation = record.refutation
         if let accuser = record.accuser { self.accuser = Weir_Cluster_NodeID(accuser) }
+        if let signature = record.signature { self.origin = signature.encoded }
     }
 }
 
@@ -74,5 +99,6 @@ extension MemberRecord {
             refutation: record.refutation,
             accuser: record.hasAccuser ? NodeID(record.accuser) : nil
         )
+        if record.hasOrigin { self.signature = OriginSignature(record.origin) }
     }
 }

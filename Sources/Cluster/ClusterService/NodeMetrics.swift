@@ -92,6 +92,7 @@ extension ClusterNode {
             .gauge,
             [("", UInt64(self.unreachable.count))]
         )
+        self.countGossip(into: &metrics)
         metrics.add("calls_waiting", "Requests that aren't answered yet.", .gauge, [("", UInt64(self.calls.count))])
         metrics.add(
             "transport_dropped_messages_total",

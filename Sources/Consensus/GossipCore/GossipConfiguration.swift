@@ -20,6 +20,24 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// How badly off a member may think that it is: each step makes it as much slower to judge others as the first.
     package var awarenessMaximum = 8
 
+    /// The time between two heartbeats to a monitored member.
+    package var heartbeatInterval: Int64 = 200
+
+    /// The delay of a heartbeat that is no evidence of a failure.
+    package var toleratedPause: Int64 = 800
+
+    /// The phi at which a monitored member is unreachable: after 1.5 s of silence if heartbeats were regular.
+    package var phiThreshold = 8.0
+
+    /// The phi at which a monitored member is left out of this member's majority, 0.2 s earlier.
+    package var minorityPhiThreshold = 3.0
+
+    /// The time without an acknowledged heartbeat after which a monitored member is unreachable, whatever its phi.
+    package var acknowledgementTimeout: Int64 = 5_000
+
+    /// Whether a relayed acknowledgement is valid only with the signature of the probed member.
+    package var requiresSignedRelays = false
+
     /// From one exchange of everything with somebody to the next.
     package var syncInterval: Int64 = 30_000
 

@@ -3,7 +3,8 @@ import CoreTypes
 /// One member of a cluster, as gossip sees it: a pure core.
 ///
 /// It probes the others in turn, suspects those that don't answer, tells everybody and hears everybody's news. What it finds
-/// are suspicions: the voters decide who is down.
+/// are suspicions: the voters decide who is down. Members that it monitors also get heartbeats, and a phi accrual detector
+/// judges their silence.
 ///
 /// ## Order of calls
 /// Any inputs in any order; the first tick sets the clock, and ticks come several times a probe timeout.
@@ -23,6 +24,12 @@ package struct GossipMember: Sendable {
         case refused(NodeID)
         /// The voters took a member out of the cluster: it is nobody any more.
         case removed(NodeID)
+        /// Replaces the set of members that are monitored with heartbeats.
+        case monitor([NodeID])
+        /// Other traffic arrived from a member, which shows that it is alive.
+        case traffic(from: NodeID)
+        /// A relayed record arrived without a signature. It is only a reason to ask its member directly.
+        case unverified(MemberRecord)
     }
 
     package enum Effect: Hashable, Sendable {
@@ -58,12 +65,15 @@ package struct GossipMember: Sendable {
         let deadline: Int64
     }
 
+    /// How far one accusation may advance a refutation number, so that no accuser can exhaust the numbers.
+    static let refutationStepLimit: UInt64 = 1 << 32
+
     package let id: NodeID
     package let configuration: GossipConfiguration
 
     /// How badly off this member thinks that it is, from 0; each step makes probes and time-outs longer.
     package private(set) var awareness = 0
-    package private(set) var refutation: UInt64 = 0
+    package private(set) var refutation: UInt64
     package private(set) var hasLeft = false
 
     var random: SplitMix64
@@ -75,14 +85,27 @@ package struct GossipMember: Sendable {
     var updates: UpdateQueue
     var probe: Probe?
     var relays: [Relay] = []
-    private var sequence: UInt64 = 0
+    var heartbeats: HeartbeatMonitor
+    var nextHeartbeatAt: Int64 = 0
+    private var sequence: UInt64
     private var probeOrder: [NodeID] = []
     private var nextProbeAt: Int64 = 0
     private var nextSyncAt: Int64 = 0
     private var seeds: [NodeID] = []
 
-    package init(id: NodeID, configuration: GossipConfiguration = GossipConfiguration(), seed: UInt64) {
+    /// `startCount` is the number of this start of the process.
+    ///
+    /// Each start has its own range of refutation numbers, so its first record overrides all records of earlier starts.
+    package init(
+        id: NodeID,
+        configuration: GossipConfiguration = GossipConfiguration(),
+        seed: UInt64,
+        startCount: UInt64 = 0
+    ) {
         self.id = id
+        self.refutation = startCount << 20
+        self.sequence = seed >> 2
+        self.heartbeats = HeartbeatMonitor(configuration: configuration)
         self.configuration = configuration
         self.random = SplitMix64(seed: seed)
         self.updates = UpdateQueue(limit: configuration.membersLimit)
@@ -103,8 +126,11 @@ package struct GossipMember: Sendable {
         case .received(let message): self.receive(message)
         case .join(let seeds): self.join(seeds)
         case .leave: self.leave()
-        case .refused(let node): self.refused(node)
+        case .refused(let node): self.declareUnreachable(node)
         case .removed(let node): self.peers[node] = nil
+        case .monitor(let nodes): self.heartbeats.monitor(nodes.filter { self.peers[$0] != nil })
+        case .traffic(let node): self.heartbeats.noteTraffic(from: node)
+        case .unverified(let record): self.verify(record)
         }
         defer { self.effects = [] }
         return self.effects
@@ -115,11 +141,13 @@ package struct GossipMember: Sendable {
     // MARK: Time
 
     private mutating func tick(_ now: Int64) {
+        self.heartbeats.advance(by: max(0, now - self.now))
         self.now = max(self.now, now)
         self.expireSuspicions()
         self.expireRelays()
         self.advanceProbe()
         guard !self.hasLeft else { return }
+        self.checkHeartbeats()
         if self.now >= self.nextProbeAt { self.beginProbe() }
         if self.now >= self.nextSyncAt {
             self.nextSyncAt = self.now + self.configuration.syncInterval
@@ -151,30 +179,43 @@ package struct GossipMember: Sendable {
     private mutating func beginProbe() {
         self.nextProbeAt = self.now + self.stretched(self.configuration.probeInterval)
         guard self.probe == nil, let target = self.nextTarget() else { return }
-        self.sequence += 1
+        let sequence = self.nextSequence()
         self.probe = Probe(
             target: target,
-            sequence: self.sequence,
+            sequence: sequence,
             indirectAt: self.now + self.stretched(self.configuration.probeTimeout),
             deadline: self.nextProbeAt
         )
-        self.send(.ping(sequence: self.sequence), to: target)
+        self.send(.ping(sequence: sequence), to: target)
+    }
+
+    mutating func nextSequence() -> UInt64 {
+        self.sequence += 1
+        return self.sequence
+    }
+
+    /// Asks other members to probe a target, and returns how many were asked.
+    @discardableResult
+    mutating func requestProbes(of target: NodeID, sequence: UInt64) -> Int {
+        let helpers = self.others(than: target, count: self.configuration.indirectProbeCount)
+        let relayed = RelayedProbe(requester: self.id, target: target, sequence: sequence)
+        for helper in helpers {
+            self.send(.pingRequest(target: target, sequence: sequence), to: helper, relayed: relayed)
+        }
+        return helpers.count
     }
 
     private mutating func advanceProbe() {
         guard var probe = self.probe else { return }
         if !probe.isAnswered, !probe.isIndirect, self.now >= probe.indirectAt {
             probe.isIndirect = true
-            let helpers = self.others(than: probe.target, count: self.configuration.indirectProbeCount)
-            probe.askedCount = helpers.count
-            for helper in helpers {
-                self.send(.pingRequest(target: probe.target, sequence: probe.sequence), to: helper)
-            }
+            probe.askedCount = self.requestProbes(of: probe.target, sequence: probe.sequence)
         }
         self.probe = probe
         guard self.now >= probe.deadline else { return }
         self.probe = nil
-        guard !probe.isAnswered else { return }
+        // Heartbeats are the better evidence, because a probe also fails if this member was paused.
+        guard !probe.isAnswered, !self.heartbeats.contains(probe.target) else { return }
         // Those who were asked said nothing either: perhaps nobody hears this member.
         self.adjustAwareness(probe.askedCount == 0 ? 1 : probe.askedCount - probe.answeredCount)
         self.suspect(probe.target)
@@ -199,12 +240,16 @@ package struct GossipMember: Sendable {
     // MARK: Suspecting
 
     private mutating func suspect(_ node: NodeID) {
-        guard var record = self.peers[node]?.record, record.status == .alive || record.status == .suspect else {
-            return
-        }
-        record.status = .suspect
-        record.accuser = self.id
+        guard let record = self.accusation(.suspect, of: node) else { return }
         if self.peers[node]?.record.status == .suspect { self.confirm(record) } else { self.set(record) }
+    }
+
+    /// Returns this member's own accusation; nil if the member is unknown or not considered reachable.
+    private func accusation(_ status: MemberRecord.Status, of node: NodeID) -> MemberRecord? {
+        guard let known = self.peers[node]?.record, known.status == .alive || known.status == .suspect else {
+            return nil
+        }
+        return MemberRecord(id: node, status: status, refutation: known.refutation, accuser: self.id)
     }
 
     /// Another one got no answer either: that is news.
@@ -215,20 +260,13 @@ package struct GossipMember: Sendable {
 
     private mutating func expireSuspicions() {
         for node in self.peers.keys.sorted() {
-            guard let suspicion = self.peers[node]?.suspicion, self.now >= suspicion.deadline,
-                var record = self.peers[node]?.record
-            else { continue }
-            record.status = .unreachable
-            self.set(record)
+            guard let suspicion = self.peers[node]?.suspicion, self.now >= suspicion.deadline else { continue }
+            self.declareUnreachable(node)
         }
     }
 
-    private mutating func refused(_ node: NodeID) {
-        guard var record = self.peers[node]?.record, record.status == .alive || record.status == .suspect else {
-            return
-        }
-        record.status = .unreachable
-        self.set(record)
+    mutating func declareUnreachable(_ node: NodeID) {
+        if let record = self.accusation(.unreachable, of: node) { self.set(record) }
     }
 
     /// Takes a record, tells everybody, and begins or ends a suspicion.
@@ -244,6 +282,7 @@ package struct GossipMember: Sendable {
                 configuration: self.configuration
             )
         }
+        if before?.record.status == .unreachable, record.status == .alive { self.heartbeats.restart(record.id) }
         self.peers[record.id] = peer
         self.updates.add(record)
         if before?.record.status != record.status { self.effects.append(.changed(record)) }
@@ -257,9 +296,18 @@ package struct GossipMember: Sendable {
         guard !self.peers.keys.contains(where: { $0.node == record.id.node && $0.incarnation > record.id.incarnation })
         else { return }
         guard let known = self.peers[record.id]?.record else {
-            guard record.status != .left else { return }
+            // An accusation must not introduce a member: it could name a later incarnation, and so evict the real one.
+            guard record.status == .alive else { return }
             for old in self.peers.keys where old.node == record.id.node { self.peers[old] = nil }
             return self.set(record)
+        }
+        if record.isAccusation {
+            guard record.refutation <= Self.furthestStep(from: known.refutation) else { return }
+            // The own detector knows better than an accuser that may have been cut off itself.
+            guard !self.heartbeats.contains(record.id) else {
+                if record.overrides(known) { self.ping(record.id, about: [record]) }
+                return
+            }
         }
         if record.overrides(known) {
             self.set(record)
@@ -268,11 +316,23 @@ package struct GossipMember: Sendable {
         }
     }
 
+    private static func furthestStep(from refutation: UInt64) -> UInt64 {
+        min(refutation, .max - 1 - Self.refutationStepLimit) + Self.refutationStepLimit
+    }
+
+    /// Asks an accused member directly if another member claims that it has refuted the accusation.
+    private mutating func verify(_ record: MemberRecord) {
+        guard record.status == .alive, let known = self.peers[record.id]?.record, known.isAccusation,
+            record.overrides(known)
+        else { return }
+        self.ping(record.id, about: [known])
+    }
+
     /// Whoever hears that it is suspected says that it lives, louder than what was said (SWIM §4.2).
     private mutating func refute(_ record: MemberRecord) {
         guard !self.hasLeft, record.status != .alive else { return }
         if record.refutation >= self.refutation {
-            self.refutation = record.refutation + 1
+            self.refutation = min(record.refutation, Self.furthestStep(from: self.refutation)) + 1
             // It was suspected, so it may have been too slow.
             self.adjustAwareness(1)
         }
@@ -316,9 +376,14 @@ package struct GossipMember: Sendable {
         guard message.receiver == self.id, message.sender != self.id else { return }
         for record in message.updates.prefix(self.configuration.membersLimit) { self.take(record) }
         switch message.body {
-        case .ping(let sequence): self.send(.acknowledgement(sequence: sequence), to: message.sender)
-        case .acknowledgement(let sequence): self.acknowledged(sequence, by: message.sender)
-        case .pingRequest(let target, let sequence): self.relay(target, sequence, for: message.sender)
+        case .ping(Self.heartbeatSequence): self.acknowledge(heartbeat: message)
+        case .acknowledgement(Self.heartbeatSequence): self.heartbeatAcknowledged(by: message.sender)
+        case .ping(let sequence):
+            var relayed = message.relayed?.target == self.id ? message.relayed : nil
+            relayed?.signature = nil
+            self.send(.acknowledgement(sequence: sequence), to: message.sender, relayed: relayed)
+        case .acknowledgement(let sequence): self.acknowledged(sequence, in: message)
+        case .pingRequest(let target, let sequence): self.relay(target, sequence, for: message)
         case .negativeAcknowledgement(let sequence):
             if self.probe?.sequence == sequence { self.probe?.answeredCount += 1 }
         case .sync(let isAnswer):
@@ -326,36 +391,56 @@ package struct GossipMember: Sendable {
         }
     }
 
-    private mutating func acknowledged(_ sequence: UInt64, by sender: NodeID) {
-        if self.probe?.sequence == sequence {
-            if self.probe?.target != sender { self.probe?.answeredCount += 1 }
-            if self.probe?.isAnswered == false { self.adjustAwareness(-1) }
-            self.probe?.isAnswered = true
+    /// Whether an acknowledgement shows that the target itself answered this probe.
+    private func isAuthentic(_ message: GossipMessage, _ sequence: UInt64, of target: NodeID) -> Bool {
+        guard self.configuration.requiresSignedRelays, message.sender != target else { return true }
+        guard let relayed = message.relayed else { return false }
+        return relayed.requester == self.id && relayed.target == target && relayed.sequence == sequence
+    }
+
+    private mutating func acknowledged(_ sequence: UInt64, in message: GossipMessage) {
+        let sender = message.sender
+        if let probe = self.probe, probe.sequence == sequence {
+            if probe.target != sender { self.probe?.answeredCount += 1 }
+            if !probe.isAnswered, self.isAuthentic(message, sequence, of: probe.target) {
+                self.adjustAwareness(-1)
+                self.probe?.isAnswered = true
+            }
+        }
+        if let target = self.heartbeats.target(ofRelayed: sequence), self.isAuthentic(message, sequence, of: target) {
+            self.heartbeats.noteRelayedAcknowledgement(sequence, from: target)
         }
         for relay in self.relays where relay.sequence == sequence && relay.target == sender {
-            self.send(.acknowledgement(sequence: relay.askerSequence), to: relay.asker)
+            self.send(.acknowledgement(sequence: relay.askerSequence), to: relay.asker, relayed: message.relayed)
         }
         self.relays.removeAll { $0.sequence == sequence && $0.target == sender }
     }
 
-    private mutating func relay(_ target: NodeID, _ sequence: UInt64, for asker: NodeID) {
+    private mutating func relay(_ target: NodeID, _ sequence: UInt64, for request: GossipMessage) {
         guard self.relays.count < self.configuration.membersLimit else { return }
-        self.sequence += 1
+        let own = self.nextSequence()
         self.relays.append(
             Relay(
-                sequence: self.sequence,
+                sequence: own,
                 target: target,
-                asker: asker,
+                asker: request.sender,
                 askerSequence: sequence,
                 deadline: self.now + self.configuration.probeTimeout
             )
         )
-        self.send(.ping(sequence: self.sequence), to: target)
+        self.send(.ping(sequence: own), to: target, relayed: request.relayed)
     }
 
-    private mutating func send(_ body: GossipMessage.Body, to receiver: NodeID, updates: [MemberRecord]? = nil) {
+    mutating func send(
+        _ body: GossipMessage.Body,
+        to receiver: NodeID,
+        updates: [MemberRecord]? = nil,
+        relayed: RelayedProbe? = nil
+    ) {
         let news = updates ?? self.news(for: receiver)
-        self.effects.append(.send(GossipMessage(sender: self.id, receiver: receiver, body: body, updates: news)))
+        var message = GossipMessage(sender: self.id, receiver: receiver, body: body, updates: news)
+        message.relayed = relayed
+        self.effects.append(.send(message))
     }
 
     /// What is new, and for a suspect that it is suspected: nobody hears that too early (Lifeguard, the buddy system).

@@ -3,6 +3,36 @@ package import CoreTypes
 /// A node, and which of its lives: as of a replica.
 package typealias NodeID = ReplicaID
 
+/// Proof of the member that made a statement, which other members relay unchanged.
+///
+/// The core treats it as opaque. The shell signs what this member originates, and verifies what it receives.
+package struct OriginSignature: Hashable, Sendable {
+    package var certificate: [UInt8]
+    package var bytes: [UInt8]
+
+    package init(certificate: [UInt8], bytes: [UInt8]) {
+        self.certificate = certificate
+        self.bytes = bytes
+    }
+}
+
+/// A probe that another member relays: signed by the requester on its way out, and by the target on its way back.
+package struct RelayedProbe: Hashable, Sendable {
+    package var requester: NodeID
+    package var target: NodeID
+
+    /// The requester uses each sequence once, and starts at a random one.
+    package var sequence: UInt64
+    package var signature: OriginSignature?
+
+    package init(requester: NodeID, target: NodeID, sequence: UInt64, signature: OriginSignature? = nil) {
+        self.requester = requester
+        self.target = target
+        self.sequence = sequence
+        self.signature = signature
+    }
+}
+
 /// What is known of a member.
 package struct MemberRecord: Hashable, Sendable {
     package enum Status: UInt8, Hashable, Sendable {
@@ -23,6 +53,14 @@ package struct MemberRecord: Hashable, Sendable {
 
     /// Who got no answer: several such are better evidence than one that many repeat.
     package var accuser: NodeID?
+
+    /// The signature of the record's ``origin``.
+    package var signature: OriginSignature?
+
+    var isAccusation: Bool { self.status == .suspect || self.status == .unreachable }
+
+    /// The only member that may make this record: the accuser for an accusation, and otherwise the member itself.
+    package var origin: NodeID? { self.isAccusation ? self.accuser : self.id }
 
     package init(id: NodeID, status: Status = .alive, refutation: UInt64 = 0, accuser: NodeID? = nil) {
         self.id = id
@@ -57,6 +95,9 @@ package struct GossipMessage: Hashable, Sendable {
     package var receiver: NodeID
     package var body: Body
     package var updates: [MemberRecord]
+
+    /// The relayed probe to which a ping, a ping request or an acknowledgement belongs.
+    package var relayed: RelayedProbe?
 
     package init(sender: NodeID, receiver: NodeID, body: Body, updates: [MemberRecord]) {
         self.sender = sender

@@ -14,24 +14,41 @@ package struct PhiAccrualDetector: Hashable, Sendable {
 
     /// Milliseconds that are forgiven: a collection of garbage elsewhere, a busy processor.
     private let toleratedPause: Double
+
+    /// Longer intervals are recorded as this, so that one of them cannot disable the detector.
+    private let intervalLimit: Int64
     private var samples: [Int64] = []
     private var oldest = 0
     private var sum: Int64 = 0
     private var squares: Int64 = 0
+    private var lastHeartbeat: Int64?
+
+    /// When the current silence began.
     private var last: Int64?
 
     /// Begins as if signs of life had come about every `expectedInterval` milliseconds.
     package init(expectedInterval: Int64, toleratedPause: Int64 = 3_000) {
         self.toleratedPause = Double(toleratedPause)
+        self.intervalLimit = 10 * expectedInterval
         let deviation = expectedInterval / 4
         self.add(expectedInterval - deviation)
         self.add(expectedInterval + deviation)
     }
 
-    /// A sign of life came.
+    /// Records a heartbeat.
     package mutating func heard(at now: Int64) {
-        if let last = self.last, now > last { self.add(now - last) }
-        self.last = max(now, self.last ?? now)
+        if let last = self.lastHeartbeat, now > last { self.add(min(now - last, self.intervalLimit)) }
+        self.lastHeartbeat = max(now, self.lastHeartbeat ?? now)
+        self.noteActivity(at: now)
+    }
+
+    /// Ends the current silence without recording an interval, because other traffic has no regular pace.
+    package mutating func noteActivity(at now: Int64) { self.last = max(now, self.last ?? now) }
+
+    /// Starts a new silence, and leaves the time since the last heartbeat out of the statistics.
+    package mutating func restart(at now: Int64) {
+        self.lastHeartbeat = nil
+        self.noteActivity(at: now)
     }
 
     private mutating func add(_ interval: Int64) {

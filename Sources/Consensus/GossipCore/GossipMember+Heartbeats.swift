@@ -1,0 +1,57 @@
+import CoreTypes
+
+/// Fast failure detection for the few members that are monitored with heartbeats.
+///
+/// A heartbeat is an ordinary ping, so members of older versions acknowledge it.
+extension GossipMember {
+    /// The sequence of direct heartbeats, which no probe uses.
+    static let heartbeatSequence: UInt64 = 0
+
+    /// The suspicion level of each monitored member, in the order of their ids.
+    package var suspicionLevels: [(node: NodeID, phi: Double)] {
+        self.heartbeats.nodes.map { ($0, self.heartbeats.phi(of: $0)) }
+    }
+
+    /// Whether this member and the monitored members that it still hears are no majority of them all.
+    ///
+    /// It becomes true shortly before the others declare this member unreachable.
+    package var isInMinority: Bool {
+        let levels = self.suspicionLevels
+        return 2 * levels.count { $0.phi >= self.configuration.minorityPhiThreshold } > levels.count
+    }
+
+    mutating func checkHeartbeats() {
+        let isDue = self.now >= self.nextHeartbeatAt
+        if isDue { self.nextHeartbeatAt = self.now + self.configuration.heartbeatInterval }
+        for node in self.heartbeats.nodes {
+            if self.heartbeats.hasFailed(node) { self.declareUnreachable(node) }
+            if isDue { self.sendHeartbeat(to: node) }
+        }
+    }
+
+    private mutating func sendHeartbeat(to node: NodeID) {
+        guard let record = self.peers[node]?.record, record.status != .left else { return }
+        self.ping(node, about: record.status == .alive ? [] : [record])
+        guard record.status != .unreachable, self.heartbeats.needsRelay(to: node) else { return }
+        let sequence = self.nextSequence()
+        self.heartbeats.noteRelayedHeartbeat(sequence, to: node)
+        self.requestProbes(of: node, sequence: sequence)
+    }
+
+    /// Sends a heartbeat with the accusations that the receiver should refute.
+    ///
+    /// Heartbeats carry no other updates: they would spend all transmissions of an update on the same few members.
+    mutating func ping(_ node: NodeID, about accusations: [MemberRecord]) {
+        self.send(.ping(sequence: Self.heartbeatSequence), to: node, updates: accusations)
+    }
+
+    mutating func acknowledge(heartbeat: GossipMessage) {
+        let updates = heartbeat.updates.isEmpty ? [] : [self.ownRecord]
+        self.send(.acknowledgement(sequence: Self.heartbeatSequence), to: heartbeat.sender, updates: updates)
+    }
+
+    mutating func heartbeatAcknowledged(by node: NodeID) {
+        if self.peers[node]?.record.status == .unreachable { self.heartbeats.restart(node) }
+        self.heartbeats.noteAcknowledgement(from: node)
+    }
+}
