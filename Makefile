@@ -135,6 +135,7 @@ verify-part-2: build
 	scripts/guarantees-actors $(WEIR)
 	scripts/actors-cluster $(WEIR)
 	scripts/eval-cluster $(WEIR)
+	scripts/specification-cluster $(WEIR)
 
 verify-part-3: build test-broker
 	scripts/chaos-stream $(WEIR) --kills 5 --events 10000 --seed 1
