@@ -5,6 +5,8 @@ extension Program {
 
     package var definesServices: Bool { self.forms.contains { $0.containsAny { $0.builtin == .defineService } } }
 
+    package var definesRaftNode: Bool { self.forms.contains { $0.containsAny { $0.builtin == .raftNode } } }
+
     /// For each form whether the actors above it must run by then.
     ///
     /// They begin as late as they can: with all that is defined until then, and in the cluster that was joined.
