@@ -117,25 +117,14 @@ import Testing
         #expect(checked.program != nil)
     }
 
-    @Test(arguments: [
-        "(define cache (distributed-set \"a\"))", "(add! x y z)", "(with-circuit-breaker b (remote-call \"x\" args))",
-        "(define-service s :port nothing)",
-        "(println (get-value q))", "(define-health-check s :interval nothing)",
-    ])
-    func `a form of a later build is refused by name, once`(text: String) {
-        let checked = Frontend.check(.make(text))
+    @Test func `a name that is only in other systems is unknown, with advice`() {
+        let checked = Frontend.check(.make("(println 1)\n  (delete! 2 1)"))
 
-        #expect(checked.diagnostics.map(\.code) == ["not-available"])
+        #expect(checked.diagnostics.map(\.message) == ["unknown name delete!"])
+        #expect(checked.diagnostics.first?.help == "write (remove! m key)")
     }
 
-    @Test func `a refusal names the form at its head`() {
-        let checked = Frontend.check(.make("(println 1)\n  (delete! q 1)"))
-
-        #expect(checked.diagnostics.first?.message == "delete! is not available in this build")
-        #expect(checked.diagnostics.first?.range == SourceRange(start: 15, end: 22))
-    }
-
-    @Test func `a program may define what a later build has`() {
+    @Test func `a program may define the name of a builtin that was added later`() {
         #expect(Self.codes("(define (increment! xs) (take 3 xs)) (increment! [1])") == [])
     }
 
@@ -144,7 +133,7 @@ import Testing
     }
 
     @Test func `names in a refused form count as used`() {
-        #expect(Self.codes("(let ((a 1)) (add! cache a {:k a}))") == ["not-available"])
+        #expect(Self.codes("(let ((a 1)) (define-thing cache a {:k a}))") == ["unknown-name"])
     }
 
     @Test func `a wrong argument count comes with how the call is written`() {

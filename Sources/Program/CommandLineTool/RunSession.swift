@@ -63,7 +63,7 @@ struct RunSession {
             if self.style.showsWarnings, file.program.forms.isEmpty {
                 self.console.note("warning: nothing is run: \(file.source.name) has no forms")
             }
-            if self.style.showsWarnings, file.program.keepsData, options.data == nil,
+            if self.style.showsWarnings, file.program.hasStoredValues, options.data == nil,
                 options.streaming.stateDirectory == nil, !file.program.joinsCluster
             {
                 self.console.note("note: actors and exact data end with this process; --state DIR keeps them")

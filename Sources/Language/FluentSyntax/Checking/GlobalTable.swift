@@ -22,6 +22,7 @@ struct GlobalTable {
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
     private(set) var healthChecks: Set<String> = []
+    private(set) var definesServices = false
 
     init(_ forms: [SyntaxNode]) {
         // A program's own definition of a form's name wins, even if it follows the first use.
@@ -39,6 +40,7 @@ struct GlobalTable {
             let definition = defining.definition
             self.add(items[1], definition.role)
             definition.declare?(&self.actors, items)
+            if defining == .service { self.definesServices = true }
             if defining == .healthCheck, let name = items[1].symbol { self.healthChecks.insert(name) }
         } else if head == SpecialForm.define.rawValue {
             self.collectDefine(items)

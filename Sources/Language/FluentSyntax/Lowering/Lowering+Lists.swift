@@ -34,9 +34,10 @@ extension Lowering {
         }
         if let global = self.globals[word] {
             guard case .unavailable = global.role else { return self.lowerCall(items, range: range) }
-            return self.refuseForm(items, at: range)
+            // Its definition has been reported already.
+            self.noteUses(in: items.dropFirst())
+            return Expression(.constant(.nil), range: range)
         }
-        if UnavailableForm.contains(word) { return self.refuseForm(items, at: range) }
         if ConnectorName(rawValue: word) != nil { return self.lowerConnector(items, range: range) }
         if let setting = StreamSetting(rawValue: word) { return self.lowerSetting(setting, items, range: range) }
         if let form = DataForm(rawValue: word) { return self.lowerDataForm(form, items, range: range) }
@@ -60,13 +61,6 @@ extension Lowering {
     static let bindingFormsElsewhere: Set<String> = [
         "def", "defn", "defn-", "defun", "defmacro", "defvar", "defparameter", "let*", "loop", "setq",
     ]
-
-    /// Refuses a form that this build doesn't have, without looking into it.
-    mutating func refuseForm(_ items: [SyntaxNode], at range: SourceRange) -> Expression {
-        self.noteUses(in: items.dropFirst())
-        let refused = self.refuse(items[0].symbol ?? "", at: items[0].range)
-        return Expression(refused.kind, range: range)
-    }
 
     /// Counts the names in forms that aren't lowered as used.
     private mutating func noteUses(in nodes: ArraySlice<SyntaxNode>) {

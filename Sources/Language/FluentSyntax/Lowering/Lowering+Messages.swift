@@ -54,7 +54,7 @@ extension Lowering {
                 return asks || self.globals[name] == nil ? .message(name) : .either(name)
             }
             // A function can't be sent.
-            let isFunction = self.globals[name] == nil && !UnavailableForm.contains(name) && Builtin(name: name) != nil
+            let isFunction = self.globals[name] == nil && Builtin(name: name) != nil
             return isFunction ? .message(name) : .value
         }
         guard let name = node.headSymbol, !SpecialForm.isForm(name) || self.scope.contains(name) else {
@@ -80,10 +80,8 @@ extension Lowering {
         case .job, .actor: return nil
         case nil: break
         }
-        if UnavailableForm.contains(name) { return true }
         if ConnectorName(rawValue: name) != nil || StreamSetting(rawValue: name) != nil { return nil }
-        // Released programs may use these names for messages.
-        if Builtin(name: name)?.handler == .http { return nil }
+        if let builtin = Builtin(name: name), self.isMessageName(builtin) { return nil }
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature
             return !builtin.optionNames.isEmpty || builtin.isOfTimes
@@ -91,10 +89,34 @@ extension Lowering {
         }
     }
 
+    /// Whether a builtin's name is a message at the head of one, as it was before the builtin was added.
+    ///
+    /// The releases refused the names of the specification there, so those may be called like any other builtin.
+    private func isMessageName(_ builtin: Builtin) -> Bool {
+        guard builtin.isAddedAfterRelease else { return false }
+        return !Self.namesOfSpecification.contains(builtin.name)
+            || (builtin.handler == .services && self.globals.actors.messages[builtin.name] != nil)
+    }
+
+    private static let namesOfSpecification: Set<String> = [
+        "remote-call", "discover-service", "with-circuit-breaker", "increment!", "decrement!", "get-value", "add!",
+    ]
+
     /// Warns of a message that looks like a slip: actors of other programs may take it.
     private mutating func checkMessage(_ name: String, _ count: Int, asks: Bool, at range: SourceRange) {
         let messages = self.globals.actors.messages
         guard let counts = messages[name] else {
+            // A released program had no services, and has a reason to send a message called `response`.
+            if let builtin = Builtin(name: name), builtin.isAddedAfterRelease,
+                builtin.handler == .http || self.globals.definesServices
+            {
+                return self.diagnostics.warning(
+                    "unknown-message",
+                    "\(name) is the name of a message here, and the builtin is not called",
+                    help: "to send its result, bind it first: (let ((value (\(name) …))) (! actor value))",
+                    at: range
+                )
+            }
             guard let nearest = NearestName.find(name, among: messages.keys) else { return }
             self.diagnostics.warning(
                 "unknown-message",

@@ -20,7 +20,6 @@ extension Lowering {
                 at: range
             )
         }
-        if UnavailableForm.contains(name) { return self.refuse(name, at: range) }
         if ConnectorName(rawValue: name) != nil { return self.failUncalledConnector(name, at: range) }
         if let setting = StreamSetting(rawValue: name) {
             return self.fail(
@@ -51,17 +50,6 @@ extension Lowering {
             "not-a-value",
             "\(name) makes a source or sink when it is called",
             help: "write (\(name))",
-            at: range
-        )
-    }
-
-    /// Refuses something that a later build has.
-    mutating func refuse(_ name: String, at range: SourceRange) -> Expression {
-        self.fail(
-            "not-available",
-            "\(name) is not available in this build",
-            help: UnavailableForm.advice(on: name)
-                ?? "docs/language/specification.md lists the forms that this build has",
             at: range
         )
     }
@@ -124,6 +112,16 @@ extension Lowering {
         "setq": "values don't change: use let",
         "loop": "use for over a range, or a function that calls itself",
         "while": "use for over a range, or a function that calls itself",
+        "delete!": "write (remove! m key)",
+        "lock!": "write (with-lock lock body…)",
+        "unlock!": "write (with-lock lock body…)",
+        "peek!": "write (dequeue! q), or (lease! q) to keep the item until it is acknowledged",
+        "define-actor": "use define-distributed-actor",
+        "stop-actor": "an actor stops itself with (stop)",
+        "register-actor": "use :placement 'keyed or 'singleton, and find the actor with (actor type key)",
+        "migrate-actor": "use (migrate-actors-from node) or (rebalance-actors)",
+        "sender": "? adds the reply address as the last argument of the message",
+        "discover-services": "use (discover-service name) or (service-instances service)",
         "recur": "call the function by its name: a tail call of itself takes no stack",
     ]
 

@@ -14,11 +14,16 @@ extension Program {
     }
 
     /// Whether it has actors or exact data, which `--state` keeps.
-    package var keepsData: Bool {
+    package var keepsData: Bool { self.usesStore(ignoring: []) }
+
+    /// Whether it has actors or data of its own; services alone keep only their code in the store.
+    package var hasStoredValues: Bool { self.usesStore(ignoring: .defines) }
+
+    private func usesStore(ignoring ignored: BuiltinDefinition.Effects) -> Bool {
         self.forms.contains { form in
             form.containsAny { expression in
                 switch expression.kind {
-                case .builtin(let builtin, _): builtin.effects.contains(.persists)
+                case .builtin(let builtin, _): builtin.effects.contains(.persists) && builtin.effects.isDisjoint(with: ignored)
                 case .connector(let name, _, _): DataForm(rawValue: name) != nil
                 default: false
                 }
