@@ -84,4 +84,4 @@ class WithCluster(WithDirectory):
         return [serving.address_of(instance) if "address" in instance else None for instance in serving.eventually(find, f"{service} runs")]
 
     def evaluate(self, text):
-        return self.weir("eval", text).stdout.strip()
+        return self.weir("eval", "-e", text).stdout.strip()

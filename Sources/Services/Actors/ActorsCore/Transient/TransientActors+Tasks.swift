@@ -188,7 +188,7 @@ extension TransientActors {
             let deadline = limit == .max ? self.moment.now + Self.awaitMilliseconds : limit
             task.question = (question, receiver, deadline)
             return self.checkTasks(by: deadline)
-        case .thread: return self.tasks.preempted.append(task)
+        case .thread: return self.tasks.preempted.prepend(task)
         case .commit(let work): self.effects.append(.commit(ticket: ticket, work.transaction))
         case .external(var call):
             (call.trace, call.depth, call.origin) = (task.request.trace, task.request.depth, task.request.origin)
