@@ -185,7 +185,10 @@ let services: [Target] = [
     target("Services/Data/DataCore", ["CoreTypes", "WireFormat", "ClusterCore", heap, deque]),
     target(
         "Services/Data/DataService",
-        ["CoreTypes", "FluentSyntax", "ClusterCore", "ClusterService", "DataCore", "Environment", "Platform"]
+        [
+            "CoreTypes", "WireFormat", "FluentSyntax", "ClusterCore", "ClusterService", "DataCore", "Environment",
+            "Platform",
+        ]
     ),
     target(
         "Services/Actors/ActorsCore",
