@@ -5,11 +5,20 @@ internal import ClusterCore
 extension DataCommand {
     /// What outcomes, snapshots and most commands have: each command has the first form that can say it.
     package static let form: UInt8 = 1
-    package static let newestForm: UInt8 = 2
+    package static let newestForm: UInt8 = 3
+
+    /// The form of commands and snapshots with change feeds, which no earlier form can express.
+    package static let feedForm: UInt8 = 3
 
     private var form: UInt8 {
         guard case .transact(let transaction) = self else { return Self.form }
-        return transaction.operations.contains { if case .replace = $0 { true } else { false } } ? 2 : Self.form
+        return transaction.operations.reduce(Self.form) { form, operation in
+            switch operation {
+            case .replace: max(form, 2)
+            case .feed: Self.feedForm
+            default: form
+            }
+        }
     }
 
     /// What comes nearest to an encoded command while some member reads the first form only: rows lose their deadlines.
@@ -101,6 +110,7 @@ extension DataTransaction {
         static let expect: UInt8 = 7
         static let clear: UInt8 = 8
         static let replace: UInt8 = 9
+        static let feed: UInt8 = 10
     }
 
     func write(to writer: inout MessageWriter) {
@@ -163,6 +173,10 @@ extension DataTransaction {
             writer.write(space)
             writer.write(UInt16(buckets.lowerBound))
             writer.write(UInt16(buckets.upperBound))
+        case .feed(let id, let action):
+            writer.write(Tag.feed)
+            writer.write(id)
+            action.write(to: &writer)
         }
     }
 
@@ -206,6 +220,7 @@ extension DataTransaction {
                 failures: try reader.readKey()
             )
         case Tag.clear: .clear(space: try reader.readText(), buckets: try reader.readBuckets())
+        case Tag.feed: .feed(try reader.read(), try FeedAction(from: &reader))
         default: throw .invalid("the kind of a change", offset: reader.position - 1)
         }
     }

@@ -52,6 +52,8 @@ package struct DataTransaction: Hashable, Sendable {
         case lease(DataKey, milliseconds: Int64, attemptLimit: UInt16, failures: DataKey)
         /// All rows and queues are gone that a space has in some buckets.
         case clear(space: String, buckets: Range<Int>)
+        /// Acts on the change feed with this identifier. Since form 3.
+        case feed(UInt64, FeedAction)
     }
 
     /// Names the request, so that it takes effect once however often it comes; nil: nobody repeats it.

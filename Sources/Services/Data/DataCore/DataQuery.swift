@@ -18,6 +18,8 @@ package enum DataQuery: Hashable, Sendable {
     case extent(of: DataKey)
     /// The ``MapChanges`` behind a version, as far as the replica that answers remembers them.
     case changes(space: String, after: UInt64)
+    /// The ``FeedPage`` of a change feed after a number.
+    case feed(UInt64, after: UInt64)
 
     /// Bytes of a page, all but its last element.
     package static let pageBytes = 1 << 20
@@ -32,6 +34,7 @@ package enum DataQuery: Hashable, Sendable {
         static let extent: UInt8 = 5
         static let firstItem: UInt8 = 6
         static let changes: UInt8 = 7
+        static let feed: UInt8 = 8
     }
 
     package var encoded: [UInt8] {
@@ -64,6 +67,10 @@ package enum DataQuery: Hashable, Sendable {
             writer.write(Tag.changes)
             writer.write(space)
             writer.write(after)
+        case .feed(let id, let after):
+            writer.write(Tag.feed)
+            writer.write(id)
+            writer.write(after)
         case .extent(let key):
             writer.write(Tag.extent)
             writer.write(key.bytes)
@@ -87,6 +94,7 @@ package enum DataQuery: Hashable, Sendable {
         case Tag.queues: self = .queues(space: try reader.readText(), after: try reader.readOptional(readKey))
         case Tag.these: self = .these(try reader.readArray(readKey))
         case Tag.changes: self = .changes(space: try reader.readText(), after: try reader.read())
+        case Tag.feed: self = .feed(try reader.read(), after: try reader.read())
         case Tag.extent: self = .extent(of: try reader.readKey())
         default: throw .invalid("a question", offset: 0)
         }
@@ -144,6 +152,8 @@ extension DataStore {
             }
         case .changes(let space, let after):
             self.history.changes(in: space, after: after, newest: self.changes.newest).write(to: &writer)
+        case .feed(let id, let after):
+            writer.write(self.feeds[id].map { FeedPage($0, after: after) }) { $0.write(to: &$1) }
         case .extent(let key): self.extent(of: key).write(to: &writer)
         }
         return writer.bytes

@@ -1,18 +1,26 @@
 internal import ClusterCore
 internal import WireFormat
 
-/// The state in parts: first what belongs to no bucket, then the buckets.
+/// The state in parts: first what belongs to no bucket, then the buckets, then the changes of feeds.
 extension DataStore {
+    /// The number that all parts with changes of feeds carry.
+    private static let feedPart = DataKey.bucketCount + 1
+
     package func part(_ number: Int) -> [UInt8]? {
-        guard number <= DataKey.bucketCount else { return nil }
         var writer = MessageWriter()
-        writer.write(DataCommand.form)
-        writer.write(UInt16(number))
+        // Older nodes can read the snapshot of a store that has no feeds.
+        let hasFeeds = number >= Self.feedPart || number == 0 && !self.feeds.all.isEmpty
+        writer.write(hasFeeds ? DataCommand.feedForm : DataCommand.form)
+        writer.write(UInt16(min(number, Self.feedPart)))
+        guard number < Self.feedPart else {
+            return self.feeds.write(part: number - Self.feedPart, to: &writer) ? writer.bytes : nil
+        }
         if number == 0 {
             writer.write(self.time)
             writer.write(self.lastTick)
             writer.write(self.changes.newest)
             self.sessions.write(to: &writer)
+            if hasFeeds { self.feeds.write(to: &writer) }
         } else {
             self.buckets[number - 1].write(to: &writer)
         }
@@ -22,7 +30,8 @@ extension DataStore {
     package mutating func restore(_ part: ArraySlice<UInt8>) -> Bool {
         var reader = MessageReader(Array(part))
         do throws(MessageError) {
-            guard try reader.read(UInt8.self) == DataCommand.form else { return false }
+            let form = try reader.read(UInt8.self)
+            guard form == DataCommand.form || form == DataCommand.feedForm else { return false }
             let number = Int(try reader.read(UInt16.self))
             if number == 0 {
                 self.time = Int64(try reader.readCount(limit: Int(Timetable.end)))
@@ -30,6 +39,10 @@ extension DataStore {
                 self.changes = RecentChanges(after: UInt64(try reader.readCount(limit: Stamp.indexLimit)))
                 self.history = MapHistory(after: self.changes.newest)
                 self.sessions = try DataSessions(from: &reader)
+                if form == DataCommand.feedForm { self.feeds = try ChangeFeeds(from: &reader) }
+            } else if form == DataCommand.feedForm {
+                guard number == Self.feedPart else { return false }
+                try self.feeds.restorePart(from: &reader)
             } else {
                 guard number <= DataKey.bucketCount, self.buckets[number - 1].shards.isEmpty else { return false }
                 self.restore(try Bucket(from: &reader, number: number - 1), at: number - 1)

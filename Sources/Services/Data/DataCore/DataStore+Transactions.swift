@@ -22,6 +22,7 @@ extension DataStore {
             case .lease(let key, let milliseconds, let attemptLimit, let failures):
                 items.append(self.lease(key, milliseconds, attemptLimit, failures, stamp))
             case .clear(let space, let buckets): self.clear(space, buckets)
+            case .feed(let id, let action): self.feeds.perform(action, on: id, in: self.buckets, at: index)
             }
         }
         return .done(version: index, items: items)
@@ -46,7 +47,7 @@ extension DataStore {
                 guard (self.items(of: key, after: after, limit: 1).first?.number ?? 0) == number else {
                     return .missing(operation: place)
                 }
-            case .remove, .renew, .dequeue, .lease, .clear: continue
+            case .remove, .renew, .dequeue, .lease, .clear, .feed: continue
             }
         }
         let quota = taken.isEmpty ? self.quota : self.quota.withReserve
@@ -66,7 +67,7 @@ extension DataStore {
             case .take(let key, let number, let attempt):
                 growth[key.space, default: 0] -=
                     self.item(number, attempt: attempt, of: key).map { Self.cost(key, $0.content) } ?? 0
-            case .expect, .remove, .renew, .dequeue, .lease, .clear: continue
+            case .expect, .remove, .renew, .dequeue, .lease, .clear, .feed: continue
             }
         }
         let isFull = growth.contains { space, bytes in

@@ -55,6 +55,7 @@ package struct DataStore: StateMachine {
     /// Those with deadlines.
     private(set) var timedBuckets: Set<Int> = []
     var sessions = DataSessions()
+    var feeds = ChangeFeeds()
 
     /// The same in all replicas.
     var quota = Quota()
@@ -217,7 +218,9 @@ package struct DataStore: StateMachine {
 
     mutating func noteChange(of key: DataKey, to value: [UInt8]?) {
         self.changes.add(.row(key))
-        if key.isOfMap { self.history.add(MapChanges.Change(key: key, value: value, version: self.changes.newest)) }
+        guard key.isOfMap else { return }
+        self.history.add(MapChanges.Change(key: key, value: value, version: self.changes.newest))
+        if !self.feeds.all.isEmpty { self.feeds.record(FeedChange(key: key, value: value)) }
     }
 
     /// `milliseconds`: Nil where a place has no deadline from now on.

@@ -35,6 +35,10 @@ package enum KeySpace: String, CaseIterable, Sendable {
     case clients = "client"
     /// The outcomes of HTTP requests with an idempotency key.
     case requests = "request"
+    /// The markers of jobs that write to maps, queues or actors.
+    case sinkMarkers = "sink"
+    /// For each queue, the stream that reads it.
+    case queueReaders = "reader"
 
     /// The kinds that together hold the actors of a program.
     package static let ofActors: [KeySpace] = [

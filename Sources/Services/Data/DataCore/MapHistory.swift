@@ -20,6 +20,12 @@ package struct MapChanges: Hashable, Sendable {
 
     /// The version behind which the next ones are.
     package let through: UInt64
+
+    /// Whether the page is full, so that more changes may follow.
+    package var mayBeCut: Bool {
+        let changes = self.changes ?? []
+        return !DataQuery.fits(changes.count, changes.reduce(0) { $0 + DataStore.cost($1.key, $1.value ?? []) })
+    }
 }
 
 extension MapChanges {

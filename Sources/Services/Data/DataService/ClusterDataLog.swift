@@ -86,10 +86,20 @@ package final class ClusterDataLog: DataLog, NodeService {
         }
     }
 
+    static let feedRefusal = ClusterError.refused(
+        "can't retain the changes of a map while a node runs an older version: upgrade all nodes"
+    )
+
     /// In as few entries as hold them.
     private func propose(_ round: [Proposed], _ node: isolated ClusterNode) {
         var left = round[...]
-        let isOld = node.version(of: .data) == Int(DataCommand.form)
+        let version = node.version(of: .data)
+        let isOld = version == Int(DataCommand.form)
+        if version < DataCommand.feedForm {
+            let needsFeeds = { (request: Proposed) in request.command.first == DataCommand.feedForm }
+            for request in round where needsFeeds(request) { request.give(.failure(Self.feedRefusal)) }
+            left.removeAll(where: needsFeeds)
+        }
         while !left.isEmpty {
             var batch = DataBatch()
             let requests = left.prefix { batch.add(isOld ? DataCommand.inFirstForm($0.command) : $0.command) }

@@ -1,0 +1,276 @@
+internal import DequeModule
+package import WireFormat
+
+/// What a transaction does to a change feed.
+package enum FeedAction: Hashable, Sendable {
+    /// Registers a feed of the map with this space, unless it exists.
+    case open(space: String, limitBytes: Int)
+
+    /// Appends the entries of the next buckets, unless the feed is half full.
+    case copy
+
+    /// Discards the changes up to and including this number.
+    case acknowledge(through: UInt64)
+    case close
+}
+
+/// A change of one entry, or an entry of the initial snapshot.
+package struct FeedChange: Hashable, Sendable {
+    package let key: DataKey
+
+    /// Nil if the entry was removed or has expired.
+    package let value: [UInt8]?
+
+    var cost: Int { DataStore.cost(self.key, self.value ?? []) }
+}
+
+/// The changes of one map that one reader has not acknowledged, numbered from 1 without gaps.
+///
+/// The snapshot is appended bucket by bucket. A change is recorded only if its bucket has been copied, because a later
+/// copy includes it. Each key thus appears with its value at the time of the copy, and then with every change.
+struct ChangeFeed: Sendable {
+    let id: UInt64
+    let space: String
+    let limitBytes: Int
+
+    /// The version that opened the feed, which distinguishes it from a feed that a delayed request opens again.
+    let openedAt: UInt64
+    var usedAt: UInt64
+    var copiedBuckets = 0
+    var acknowledged: UInt64 = 0
+    var changes = Deque<FeedChange>()
+    var byteCount = 0
+
+    /// The other half of the quota is left for changes.
+    var mayCopy: Bool { self.copiedBuckets < DataKey.bucketCount && self.byteCount < self.limitBytes / 2 }
+
+    mutating func append(_ change: FeedChange) {
+        self.changes.append(change)
+        self.byteCount += change.cost
+    }
+}
+
+/// All change feeds of a store, which are replicated like its rows.
+///
+/// A feed that exceeds a limit is dropped, so a slow or abandoned reader never blocks a writer.
+package struct ChangeFeeds: Sendable {
+    /// In the order in which they were opened.
+    private(set) var all: [ChangeFeed] = []
+
+    /// The feed that was used least recently makes room for one more.
+    static let countLimit = 256
+
+    /// The largest feed is dropped if all together exceed this.
+    package static let bytesLimit = 1 << 30
+
+    /// The number of changes in one part of a snapshot.
+    private static let partLength = 512
+
+    subscript(id: UInt64) -> ChangeFeed? { self.all.first { $0.id == id } }
+
+    mutating func record(_ change: FeedChange) {
+        var hasGrown = false
+        for index in self.all.indices where change.key.bucket < self.all[index].copiedBuckets {
+            guard self.all[index].space == change.key.space else { continue }
+            self.all[index].append(change)
+            hasGrown = true
+        }
+        if hasGrown { self.enforceLimits() }
+    }
+
+    private mutating func enforceLimits() {
+        self.all.removeAll { $0.byteCount > $0.limitBytes }
+        while self.all.reduce(0, { $0 + $1.byteCount }) > Self.bytesLimit,
+            let largest = self.all.indices.max(by: { self.all[$0].byteCount < self.all[$1].byteCount })
+        {
+            self.all.remove(at: largest)
+        }
+    }
+
+    mutating func perform(_ action: FeedAction, on id: UInt64, in buckets: [DataStore.Bucket], at version: UInt64) {
+        guard let index = self.all.firstIndex(where: { $0.id == id }) else {
+            guard case .open(let space, let limitBytes) = action else { return }
+            if self.all.count >= Self.countLimit,
+                let oldest = self.all.indices.min(by: { self.all[$0].usedAt < self.all[$1].usedAt })
+            {
+                self.all.remove(at: oldest)
+            }
+            let feed = ChangeFeed(id: id, space: space, limitBytes: limitBytes, openedAt: version, usedAt: version)
+            return self.all.append(feed)
+        }
+        self.all[index].usedAt = version
+        switch action {
+        case .open: break
+        case .copy:
+            Self.copy(from: buckets, to: &self.all[index])
+            self.enforceLimits()
+        case .acknowledge(let number):
+            while self.all[index].acknowledged < number, let change = self.all[index].changes.popFirst() {
+                self.all[index].acknowledged += 1
+                self.all[index].byteCount -= change.cost
+            }
+        case .close: self.all.remove(at: index)
+        }
+    }
+
+    /// Copies about one page, because nothing else is applied meanwhile.
+    private static func copy(from buckets: [DataStore.Bucket], to feed: inout ChangeFeed) {
+        let (count, byteCount) = (feed.changes.count, feed.byteCount)
+        while feed.mayCopy, DataQuery.fits(feed.changes.count - count, feed.byteCount - byteCount) {
+            let rows = buckets[feed.copiedBuckets].shards[feed.space]?.rows ?? [:]
+            for (key, row) in rows.sorted(by: { $0.key < $1.key }) {
+                feed.append(FeedChange(key: key, value: row.value))
+            }
+            feed.copiedBuckets += 1
+        }
+    }
+
+    // MARK: Snapshots
+
+    /// Writes the feeds without their changes, which follow in parts of their own.
+    func write(to writer: inout MessageWriter) {
+        writer.write(self.all) { feed, writer in
+            writer.write(feed.id)
+            writer.write(feed.space)
+            writer.write(Int64(feed.limitBytes))
+            writer.write(feed.openedAt)
+            writer.write(feed.usedAt)
+            writer.write(Int64(feed.copiedBuckets))
+            writer.write(feed.acknowledged)
+        }
+    }
+
+    init() {}
+
+    init(from reader: inout MessageReader) throws(MessageError) {
+        self.all = try reader.readArray { reader throws(MessageError) in
+            ChangeFeed(
+                id: try reader.read(),
+                space: try reader.readText(),
+                limitBytes: try reader.readCount(limit: Self.bytesLimit),
+                openedAt: try reader.read(),
+                usedAt: try reader.read(),
+                copiedBuckets: try reader.readCount(limit: DataKey.bucketCount),
+                acknowledged: UInt64(try reader.readCount(limit: .max / 2))
+            )
+        }
+        guard self.all.count <= Self.countLimit, Set(self.all.map(\.id)).count == self.all.count else {
+            throw .invalid("the change feeds", offset: reader.position)
+        }
+    }
+
+    /// Writes one run of changes, and returns false if there are fewer runs.
+    func write(part number: Int, to writer: inout MessageWriter) -> Bool {
+        var start = number * Self.partLength
+        for feed in self.all {
+            guard start >= feed.changes.count else {
+                writer.write(feed.id)
+                writer.write(Array(feed.changes[start...].prefix(Self.partLength))) { $0.write(to: &$1) }
+                return true
+            }
+            start -= (feed.changes.count + Self.partLength - 1) / Self.partLength * Self.partLength
+        }
+        return false
+    }
+
+    mutating func restorePart(from reader: inout MessageReader) throws(MessageError) {
+        let id = try reader.read(UInt64.self)
+        guard let index = self.all.firstIndex(where: { $0.id == id }) else {
+            throw .invalid("a change feed", offset: reader.position)
+        }
+        for change in try reader.readArray(FeedChange.init(from:)) { self.all[index].append(change) }
+    }
+}
+
+/// The response to ``DataQuery/feed(_:after:)``.
+package struct FeedPage: Sendable {
+    package let openedAt: UInt64
+    package let acknowledged: UInt64
+
+    /// The number of the last change that the feed has.
+    package let newest: UInt64
+
+    /// Whether the whole snapshot has been appended, and whether there is room for more of it.
+    package let hasSnapshot: Bool
+    package let mayCopy: Bool
+
+    /// The changes after the requested number; empty if the first of them has been discarded.
+    package private(set) var changes: [FeedChange] = []
+
+    init(_ feed: ChangeFeed, after number: UInt64) {
+        self.openedAt = feed.openedAt
+        self.acknowledged = feed.acknowledged
+        self.newest = feed.acknowledged + UInt64(feed.changes.count)
+        self.hasSnapshot = feed.copiedBuckets == DataKey.bucketCount
+        self.mayCopy = feed.mayCopy
+        guard (self.acknowledged...self.newest).contains(number) else { return }
+        var byteCount = 0
+        for change in feed.changes[Int(number - feed.acknowledged)...] {
+            guard DataQuery.fits(self.changes.count, byteCount) else { return }
+            self.changes.append(change)
+            byteCount += change.cost
+        }
+    }
+
+    func write(to writer: inout MessageWriter) {
+        for number in [self.openedAt, self.acknowledged, self.newest] { writer.write(number) }
+        writer.write(self.hasSnapshot)
+        writer.write(self.mayCopy)
+        writer.write(self.changes) { $0.write(to: &$1) }
+    }
+
+    private init(from reader: inout MessageReader) throws(MessageError) {
+        (self.openedAt, self.acknowledged, self.newest) = try (reader.read(), reader.read(), reader.read())
+        (self.hasSnapshot, self.mayCopy) = try (reader.readFlag(), reader.readFlag())
+        self.changes = try reader.readArray(FeedChange.init(from:))
+    }
+
+    /// Returns nil if the store has no such feed.
+    package static func read(_ answer: [UInt8]) throws(MessageError) -> FeedPage? {
+        var reader = MessageReader(answer)
+        return try reader.readOptional(FeedPage.init(from:))
+    }
+}
+
+extension FeedChange {
+    fileprivate func write(to writer: inout MessageWriter) {
+        writer.write(self.key.bytes)
+        writer.write(self.value) { (value: [UInt8], writer) in writer.write(value) }
+    }
+
+    fileprivate init(from reader: inout MessageReader) throws(MessageError) {
+        self.key = try reader.readKey()
+        self.value = try reader.readFlag() ? reader.readContent() : nil
+    }
+}
+
+extension FeedAction {
+    func write(to writer: inout MessageWriter) {
+        switch self {
+        case .open(let space, let limitBytes):
+            writer.write(UInt8(0))
+            writer.write(space)
+            writer.write(Int64(limitBytes))
+        case .copy: writer.write(UInt8(1))
+        case .acknowledge(let number):
+            writer.write(UInt8(2))
+            writer.write(number)
+        case .close: writer.write(UInt8(3))
+        }
+    }
+
+    init(from reader: inout MessageReader) throws(MessageError) {
+        switch try reader.read(UInt8.self) {
+        case 0:
+            let space = try reader.readText()
+            guard space.utf8.count <= DataKey.spaceBytesLimit else {
+                throw .invalid("a space", offset: reader.position)
+            }
+            self = .open(space: space, limitBytes: try reader.readCount(limit: ChangeFeeds.bytesLimit))
+        case 1: self = .copy
+        case 2: self = .acknowledge(through: try reader.read())
+        case 3: self = .close
+        default: throw .invalid("an action on a change feed", offset: reader.position - 1)
+        }
+    }
+}

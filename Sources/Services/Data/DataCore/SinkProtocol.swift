@@ -1,0 +1,183 @@
+internal import WireFormat
+
+/// The row that records how much of a job's output the store has taken, and which run may add to it.
+package struct SinkMarker: Hashable, Sendable {
+    /// The random number of the run that opened the marker last.
+    var owner: UInt64
+
+    /// The epoch of that run; a run of an earlier epoch cannot take the marker.
+    var epoch: UInt64
+
+    /// The newest checkpoint whose last part has committed, or 0.
+    package internal(set) var completed: Int64 = 0
+
+    /// The checkpoint of which only some parts have committed, or 0.
+    package internal(set) var partial: Int64 = 0
+
+    /// The number of committed parts of the partial checkpoint, and of the records in them.
+    var partCount: Int64 = 0
+    package internal(set) var recordCount: Int64 = 0
+
+    private static let format: UInt8 = 1
+
+    init(owner: UInt64, epoch: UInt64) {
+        self.owner = owner
+        self.epoch = epoch
+    }
+
+    var encoded: [UInt8] {
+        var writer = MessageWriter()
+        writer.write(Self.format)
+        writer.write(self.owner)
+        writer.write(self.epoch)
+        for number in [self.completed, self.partial, self.partCount, self.recordCount] { writer.write(number) }
+        return writer.bytes
+    }
+
+    /// Returns nil if the bytes are not a marker.
+    package init?(_ bytes: [UInt8]) {
+        var reader = MessageReader(bytes)
+        do throws(MessageError) {
+            guard try reader.read(UInt8.self) == Self.format else { return nil }
+            self.owner = try reader.read()
+            self.epoch = try reader.read()
+            self.completed = Int64(try reader.readCount(limit: Stamp.indexLimit))
+            self.partial = Int64(try reader.readCount(limit: Stamp.indexLimit))
+            self.partCount = Int64(try reader.readCount(limit: Stamp.indexLimit))
+            self.recordCount = Int64(try reader.readCount(limit: Stamp.indexLimit))
+            try reader.end()
+        } catch {
+            return nil
+        }
+    }
+}
+
+/// The operations of one transaction of a sink, one for each record.
+package struct SinkPortion: Sendable {
+    package private(set) var operations: [DataTransaction.Operation] = []
+    private var byteCount = 0
+    private let recordLimit: Int
+
+    /// A replica applies a transaction without a pause, so a portion ends with the record that reaches this size.
+    private static let bytesLimit = 512 << 10
+
+    package init(recordLimit: Int) { self.recordLimit = recordLimit }
+
+    package var isFull: Bool { self.operations.count >= self.recordLimit || self.byteCount >= Self.bytesLimit }
+
+    package mutating func add(_ operation: DataTransaction.Operation) {
+        switch operation {
+        case .set(let key, let content, _), .append(let key, let content, _):
+            self.byteCount += DataStore.cost(key, content)
+        case .remove(let key): self.byteCount += DataStore.cost(key, [])
+        default: break
+        }
+        self.operations.append(operation)
+    }
+}
+
+/// Decides how one run of a job writes its output to the store exactly once.
+///
+/// Every transaction is conditional on the version of the marker and advances it. A transaction therefore commits at
+/// most once, however often it is sent, and a run that has lost the marker to another one can commit nothing.
+package struct SinkProtocol: Sendable {
+    package enum Input: Sendable {
+        /// Reads the marker. The first time, this also takes it over from earlier runs.
+        case open
+
+        /// Writes the next records of a checkpoint; `offset` is the number of its records that precede them.
+        case write(SinkPortion, checkpoint: Int64, offset: Int64, isLast: Bool)
+        case read(DataStore.Row?)
+        case committed(DataOutcome)
+    }
+
+    package enum Effect: Sendable {
+        case read(DataKey)
+        case commit(DataTransaction)
+        case finish(Result<SinkMarker, Failure>)
+    }
+
+    package enum Failure: Error, Hashable, Sendable {
+        /// Another run has taken the marker, or it was removed.
+        case fenced
+
+        /// A delayed transaction of this run has moved the marker, so the caller must open it again.
+        case moved
+
+        /// Other runs changed the marker during every attempt to take it.
+        case contended
+        case unreadable
+        case refused(DataOutcome)
+    }
+
+    private let key: DataKey
+    private let owner: UInt64
+    private let epoch: UInt64
+    private var current: (marker: SinkMarker, version: UInt64)?
+
+    /// The marker that the transaction in flight writes.
+    private var proposed: SinkMarker?
+    private var takeoverCount = 0
+
+    private static let takeoverLimit = 16
+
+    package init(_ key: DataKey, owner: UInt64, epoch: UInt64) {
+        self.key = key
+        self.owner = owner
+        self.epoch = epoch
+    }
+
+    package mutating func step(_ input: Input) -> Effect {
+        switch input {
+        case .open:
+            (self.proposed, self.takeoverCount) = (nil, 0)
+            return .read(self.key)
+        case .write(let portion, let checkpoint, let offset, let isLast):
+            guard let (marker, version) = self.current else { preconditionFailure("a sink is opened before it writes") }
+            var next = SinkMarker(owner: self.owner, epoch: self.epoch)
+            next.completed = isLast ? checkpoint : marker.completed
+            if !isLast {
+                next.partial = checkpoint
+                next.partCount = (offset == 0 ? 0 : marker.partCount) + 1
+                next.recordCount = offset + Int64(portion.operations.count)
+            }
+            return self.propose(next, portion.operations, version: version)
+        case .read(let row): return self.inspect(row)
+        case .committed(.done(let version, _)):
+            guard let marker = self.proposed.take() else { preconditionFailure("an outcome follows a commit") }
+            self.current = (marker, version)
+            return .finish(.success(marker))
+        // An earlier copy of the same transaction may have committed.
+        case .committed(.conflict): return .read(self.key)
+        case .committed(let outcome): return .finish(.failure(.refused(outcome)))
+        }
+    }
+
+    private mutating func inspect(_ row: DataStore.Row?) -> Effect {
+        let found = row.flatMap { SinkMarker($0.value) }
+        guard row == nil || found != nil else { return .finish(.failure(.unreadable)) }
+        if let row, let found, found.owner == self.owner {
+            self.current = (found, row.version)
+            let isExpected = self.proposed.take().map { $0 == found } ?? true
+            return .finish(isExpected ? .success(found) : .failure(.moved))
+        }
+        // A run takes the marker once. If it took it back, two runs could alternate.
+        guard self.current == nil, found?.epoch ?? 0 <= self.epoch else { return .finish(.failure(.fenced)) }
+        self.takeoverCount += 1
+        guard self.takeoverCount <= Self.takeoverLimit else { return .finish(.failure(.contended)) }
+        var marker = found ?? SinkMarker(owner: self.owner, epoch: self.epoch)
+        (marker.owner, marker.epoch) = (self.owner, self.epoch)
+        return self.propose(marker, [], version: row?.version ?? 0)
+    }
+
+    private mutating func propose(
+        _ marker: SinkMarker,
+        _ operations: [DataTransaction.Operation],
+        version: UInt64
+    ) -> Effect {
+        self.proposed = marker
+        let advance = DataTransaction.Operation.set(self.key, marker.encoded, milliseconds: nil)
+        let reads = [DataTransaction.Read(self.key, version: version)]
+        return .commit(DataTransaction(reads: reads, operations: operations + [advance]))
+    }
+}

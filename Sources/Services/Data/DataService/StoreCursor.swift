@@ -1,0 +1,226 @@
+internal import DataCore
+internal import WireFormat
+
+/// The records of a queue or of a change feed that follow a position.
+package struct CursorPage: Sendable {
+    package struct Record: Hashable, Sendable {
+        package let position: UInt64
+
+        /// The key of a changed entry; nil for an item of a queue.
+        package let key: [UInt8]?
+
+        /// Nil if the entry was removed.
+        package let value: [UInt8]?
+    }
+
+    package internal(set) var records: [Record] = []
+
+    /// The position after which the next page starts.
+    package internal(set) var through: UInt64
+
+    /// A lower bound of the number of records that follow the page; 0 at the end.
+    package internal(set) var remainingCount: UInt64 = 0
+
+    /// Whether the store has more records, but provides them only after an acknowledgement.
+    package internal(set) var isBlocked = false
+}
+
+/// A stream's registration as the reader of a queue or of a map's changes.
+///
+/// The store keeps every record until it is acknowledged. A position is never skipped silently: if the records after
+/// it are no longer there, reading fails.
+package protocol StoreCursor: Sendable {
+    /// Identifies the registration in checkpoints.
+    var identity: [UInt64] { get }
+
+    func read(after position: UInt64) throws(StoreFailure) -> CursorPage
+
+    /// Lets the store discard the records up to and including a position that a checkpoint covers.
+    func acknowledge(through position: UInt64) throws(StoreFailure)
+
+    /// Ends a registration that no later run can resume.
+    func release() throws(StoreFailure)
+}
+
+/// Reads the snapshot and the changes of a map from a change feed.
+package struct MapCursor: StoreCursor {
+    private let client: StoreClient
+    private let id: UInt64
+    private let openedAt: UInt64
+
+    package var identity: [UInt64] { [self.id, self.openedAt] }
+
+    /// Registers a feed under a random identifier.
+    package init(_ client: StoreClient, map: String, id: UInt64, limitBytes: Int) throws(StoreFailure) {
+        try client.perform([.feed(id, .open(space: DataKey.space(ofMap: map), limitBytes: limitBytes))])
+        guard let page = try client.read(.feed(id, after: .max), FeedPage.read) else { throw Self.historyGone }
+        (self.client, self.id, self.openedAt) = (client, id, page.openedAt)
+    }
+
+    /// Resumes a registration; returns nil if `identity` is not that of a feed.
+    package init?(_ client: StoreClient, identity: [UInt64]) {
+        guard identity.count == 2 else { return nil }
+        (self.client, self.id, self.openedAt) = (client, identity[0], identity[1])
+    }
+
+    private static let historyGone = StoreFailure(
+        "the changes that this stream has not read are gone, because they exceeded :retain, the store dropped them to "
+            + "make room for other readers, or it is another store; start the stream without its checkpoint to read "
+            + "a new snapshot",
+        isTransient: false
+    )
+
+    package func read(after position: UInt64) throws(StoreFailure) -> CursorPage {
+        var page = try self.page(after: position)
+        // The snapshot is copied no faster than it is read.
+        if page.changes.isEmpty, page.mayCopy {
+            try self.client.perform([.feed(self.id, .copy)])
+            page = try self.page(after: position)
+        }
+        var result = CursorPage(through: position + UInt64(page.changes.count))
+        result.records = page.changes.enumerated().map { index, change in
+            CursorPage.Record(position: position + 1 + UInt64(index), key: Array(change.key.key), value: change.value)
+        }
+        result.remainingCount = page.newest - min(result.through, page.newest) + (page.hasSnapshot ? 0 : 1)
+        result.isBlocked = page.changes.isEmpty && !page.hasSnapshot && !page.mayCopy
+        return result
+    }
+
+    private func page(after position: UInt64) throws(StoreFailure) -> FeedPage {
+        guard let page = try self.client.read(.feed(self.id, after: position), FeedPage.read),
+            page.openedAt == self.openedAt, position <= page.newest
+        else { throw Self.historyGone }
+        guard page.acknowledged <= position else {
+            let message =
+                "the changes after this checkpoint were discarded when a later checkpoint completed; resume from the "
+                + "newest checkpoint, or start the stream without one to read a new snapshot"
+            throw StoreFailure(message, isTransient: false)
+        }
+        return page
+    }
+
+    package func acknowledge(through position: UInt64) throws(StoreFailure) {
+        try self.client.perform([.feed(self.id, .acknowledge(through: position))])
+    }
+
+    package func release() throws(StoreFailure) { try self.client.perform([.feed(self.id, .close)]) }
+}
+
+/// Reads the items of a queue without taking them, and removes them when they are acknowledged.
+///
+/// A row names the one stream that reads the queue, and the last item that it has removed.
+package struct QueueCursor: StoreCursor {
+    private let client: StoreClient
+    private let queue: DataKey
+    private let registration: DataKey
+    private let id: UInt64
+
+    /// The number of times in a row that a removal may conflict with other consumers.
+    private static let conflictLimit = 16
+
+    package var identity: [UInt64] { [self.id] }
+
+    /// Resumes a registration; returns nil if `identity` is not that of a queue's reader.
+    package init?(_ client: StoreClient, queue name: String, identity: [UInt64]) {
+        guard identity.count == 1, let queue = DataKey(queue: name),
+            let registration = DataKey(KeySpace.queueReaders.rawValue, name.utf8)
+        else { return nil }
+        (self.client, self.queue, self.registration, self.id) = (client, queue, registration, identity[0])
+    }
+
+    /// Replaces the stream that has read the queue before.
+    package func register() throws(StoreFailure) {
+        for _ in 0..<Self.conflictLimit {
+            let row = try self.client.row(self.registration)
+            if self.removed(in: row) != nil { return }
+            let reads = [DataTransaction.Read(self.registration, version: row?.version ?? 0)]
+            switch try self.client.commit(DataTransaction(reads: reads, operations: [self.marking(0)])) {
+            case .done: return
+            case .conflict: continue
+            case let outcome: throw StoreClient.failure(outcome)
+            }
+        }
+        throw Self.contention
+    }
+
+    package func read(after position: UInt64) throws(StoreFailure) -> CursorPage {
+        let items = try self.items(after: position)
+        // Checked after the read, which is valid only if nothing had been removed before it.
+        let (removed, version) = try self.progress()
+        guard removed <= position else {
+            let message =
+                "the items after this checkpoint were removed when a later checkpoint completed; resume from the "
+                + "newest checkpoint, or start the stream without one"
+            throw StoreFailure(message, isTransient: false)
+        }
+        var page = CursorPage(through: items.elements.last?.number ?? position)
+        page.records = items.elements.filter { $0.attempt == 0 }.map {
+            CursorPage.Record(position: $0.number, key: nil, value: $0.content)
+        }
+        let returned = items.elements.filter { $0.attempt > 0 }
+        // If this conflicts, the next acknowledgement moves them.
+        if !returned.isEmpty { _ = try self.remove(returned, version: version) }
+        page.remainingCount = items.isLast && returned.isEmpty ? 0 : 1
+        return page
+    }
+
+    package func acknowledge(through position: UInt64) throws(StoreFailure) {
+        var conflictCount = 0
+        while conflictCount < Self.conflictLimit {
+            let version = try self.progress().version
+            let covered = try self.items(after: 0).elements.prefix { $0.number <= position }
+            guard !covered.isEmpty else { return }
+            conflictCount = try self.remove(Array(covered), version: version) ? 0 : conflictCount + 1
+        }
+        throw Self.contention
+    }
+
+    package func release() throws(StoreFailure) {}
+
+    /// Removes items that were read, and returns false after a conflict.
+    ///
+    /// An item whose lease has expired returns to its old position, which the stream may have passed. Such an item is
+    /// therefore never read in place, but moved to the end of the queue.
+    private func remove(_ items: [QueueItem], version: UInt64) throws(StoreFailure) -> Bool {
+        var operations = items.map {
+            DataTransaction.Operation.take(self.queue, number: $0.number, attempt: $0.attempt)
+        }
+        operations += items.filter { $0.attempt > 0 }.map { .append(self.queue, $0.content, milliseconds: 0) }
+        if let last = items.last(where: { $0.attempt == 0 }) { operations.append(self.marking(last.number)) }
+        let reads = [DataTransaction.Read(self.registration, version: version)]
+        switch try self.client.commit(DataTransaction(reads: reads, operations: operations)) {
+        case .done: return true
+        case .conflict, .missing: return false
+        case let outcome: throw StoreClient.failure(outcome)
+        }
+    }
+
+    private func items(after number: UInt64) throws(StoreFailure) -> DataPage<QueueItem> {
+        try self.client.read(.items(self.queue, after: number)) { try DataStore.items(from: $0) }
+    }
+
+    private static let contention = StoreFailure("other consumers keep changing the queue", isTransient: true)
+
+    private func progress() throws(StoreFailure) -> (removed: UInt64, version: UInt64) {
+        guard let row = try self.client.row(self.registration), let removed = self.removed(in: row) else {
+            let message =
+                "another stream has started to read it, or it is in another store; only one stream can read a queue, "
+                + "so stop the other one and start this one without its checkpoint"
+            throw StoreFailure(message, isTransient: false)
+        }
+        return (removed, row.version)
+    }
+
+    /// Returns nil if the row does not name this reader.
+    private func removed(in row: DataStore.Row?) -> UInt64? {
+        var reader = MessageReader(row?.value ?? [])
+        return (try? reader.read(UInt64.self)) == self.id ? try? reader.read(UInt64.self) : nil
+    }
+
+    private func marking(_ removed: UInt64) -> DataTransaction.Operation {
+        var writer = MessageWriter()
+        writer.write(self.id)
+        writer.write(removed)
+        return .set(self.registration, writer.bytes, milliseconds: nil)
+    }
+}
