@@ -96,6 +96,7 @@ private func numbers(in pieces: [Piece]) -> [Int] {
             switch operation {
             case .set(let key, _, _), .replace(let key, _), .append(let key, _, _): numbers.insert(key.bucket + 1)
             case .lease(_, _, _, let failures): numbers.insert(failures.bucket + 1)
+            case .feed: numbers.formUnion((1...8).map { DataKey.bucketCount + $0 })
             default: continue
             }
         }

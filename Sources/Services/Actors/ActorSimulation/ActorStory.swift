@@ -136,6 +136,7 @@ package struct ActorStory: Sendable {
             "leases what is first in \(StoryText.name(key)), for \(StoryText.text(milliseconds: milliseconds))"
         case .expect, .renew: nil
         case .clear(let space, _): "removes all of \(space)"
+        case .feed: "acts on a change feed"
         }
     }
 
