@@ -11,6 +11,18 @@ public protocol ExactlyOnceSink: StreamSink {
     func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery
 }
 
+/// A sink that cannot take every record.
+package protocol ValidatingSink: ExactlyOnceSink {
+    /// Refuses records before they enter a checkpoint, which could never be delivered otherwise.
+    func validate(_ records: OutputBlock, from first: Int) throws(ConnectorError)
+}
+
+/// A delivery that writes a checkpoint in several transactions.
+package protocol PartialDelivery: StreamDelivery {
+    /// The checkpoint of which `open` found only a part delivered.
+    var partialCheckpoint: Int64? { get }
+}
+
 /// Who delivers: the same in every run of a job and for one sink of it only.
 public struct DeliveryIdentity: Hashable, Sendable {
     /// Fences: the outside system refuses whoever used it before.

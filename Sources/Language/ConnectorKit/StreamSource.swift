@@ -55,6 +55,12 @@ extension StreamSource {
     }
 }
 
+/// A source that keeps its records until a checkpoint covers them.
+package protocol RetainingSource: StreamSource {
+    /// Releases the records before the positions of the checkpoint that a stream writes after its readers have closed.
+    func acknowledge(_ positions: [StreamSplit]) throws(ConnectorError)
+}
+
 /// A part of a stream whose records have an order, and a position in it.
 public struct StreamSplit: Hashable, Sendable {
     /// What it is called in checkpoints and messages, as long as it exists: `clicks/3`.
@@ -161,6 +167,9 @@ public struct StreamMessage {
 
     /// By which its reader finds it again; nil where it needn't.
     public let handle: UnsafeMutableRawPointer?
+
+    /// Whether the value is in the engine's own encoding, and not in the format of the stream.
+    package var isEncodedValue = false
 
     public init(
         value: UnsafeRawBufferPointer?,

@@ -34,6 +34,12 @@ struct ConnectorCalls {
         self.values[name] = value
     }
 
+    /// Returns the expression that a global name was defined as, or the value itself.
+    func definition(of value: Expression) -> Expression {
+        guard case .global(let name) = value.kind else { return value }
+        return self.values[name] ?? value
+    }
+
     /// Takes down a source of a stream that says nothing of the time of its records.
     mutating func noteUntimed(_ source: Expression) { self.untimedSources.append(source) }
 

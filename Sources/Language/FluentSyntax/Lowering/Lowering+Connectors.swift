@@ -187,6 +187,7 @@ extension Lowering {
     ) {
         if let use { self.connectorCalls.noteRole(use, of: value) }
         guard !self.diagnostics.hasError(in: value.range) else { return }
+        if let use, self.checkStoreConnector(value, role: role, as: use) { return }
         let right = ConnectorName.allCases.filter { $0.isAvailable && isAllowed($0) }.map(\.usage)
         let found: String
         switch value.kind {

@@ -11,7 +11,11 @@ extension Lowering {
             return self.refuseStep("enrich needs a table", Self.enrichUsage, at: clause.range)
         }
         let table = self.lower(items[1])
-        self.checkConnector(table, isAllowed: { $0 == .table }, role: "the table of enrich")
+        if case .connector(StoreConnector.map.rawValue, _, _) = table.kind {
+            // A map is looked up like a table.
+        } else {
+            self.checkConnector(table, isAllowed: { $0 == .table }, role: "the table of enrich")
+        }
         options.append(JobForm.Option(name: ProcessorForm.tableOption(index), value: table))
         var hasKey = false
         for option in self.optionPairs(items[2...], of: "enrich") {

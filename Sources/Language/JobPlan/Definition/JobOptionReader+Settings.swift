@@ -113,7 +113,10 @@ extension JobOptionReader {
     mutating func errorPolicy() -> ErrorPolicy {
         guard let value = self.values["on-error"], value != .nil else { return .fail }
         if case .connector(let call) = value, call.name == "dead-letter" {
-            if call.arguments.count == 1, case .connector(let sink) = call.arguments[0] { return .deadLetter(sink) }
+            if call.arguments.count == 1, case .connector(let sink) = call.arguments[0] {
+                self.refuseStore(sink, option: "on-error")
+                return .deadLetter(sink)
+            }
             self.report(
                 "option-value",
                 "dead-letter needs a sink",

@@ -21,7 +21,9 @@ struct JobOptionReader {
             let help = "distributed-files takes several patterns; only streams read a union"
             self.report("option-value", "a job that ends can't read a union", help: help, option: "input")
         }
-        let output = self.connector("output", noun: "a sink", example: "(distributed-path \"results\")")
+        let output =
+            self.actorSink(self.values["output"], option: "output")
+            ?? self.connector("output", noun: "a sink", example: "(distributed-path \"results\")")
         let map = self.closure("map", parameterCounts: 1...2, isRequired: true)
         let reduce = self.closure("reduce", parameterCounts: 2...2, isRequired: false)
         let combiner = self.combiner()
@@ -31,7 +33,7 @@ struct JobOptionReader {
         settings.memoryBytes = self.memory()
         if let input { settings.format = self.format(of: input, fallback: self.values["format"]) }
         if let output {
-            settings.sinkFormat = self.format(of: output, fallback: nil)
+            settings.sinkFormat = self.sinkFormat(of: output)
                 .naming(EmittedNames(in: (reduce ?? map)?.lambda.body))
             settings.isSorted = self.flag("sorted", of: output)
             if settings.isSorted, map != nil, self.form.options.allSatisfy({ $0.name != "reduce" }) {

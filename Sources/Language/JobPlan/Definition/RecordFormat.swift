@@ -9,6 +9,8 @@ package enum RecordFormat: Hashable, Sendable {
     case csv(CSVDialect)
     /// A record is a whole resource, read as it is; a value is written as it is.
     case bytes
+    /// Keys and values as the transactional store keeps them; only sinks have this format.
+    case stored
 
     /// What a program writes for it.
     package var name: String {
@@ -17,6 +19,7 @@ package enum RecordFormat: Hashable, Sendable {
         case .json: "json"
         case .csv: "csv"
         case .bytes: "bytes"
+        case .stored: "values"
         }
     }
 

@@ -14,7 +14,7 @@ struct FieldProjection {
             break
         case .csv(let dialect) where dialect.hasHeader:
             break
-        case .text, .bytes, .csv:
+        case .text, .bytes, .csv, .stored:
             self.function = MapFunction(whole: map)
             self.rewrite = Rewrite(
                 .projection,

@@ -62,7 +62,9 @@ extension JobOptionReader {
     private mutating func enrichment(at index: Int) -> ProcessingStep.Enrichment? {
         let option = ProcessorForm.tableOption(index)
         let key = self.recordFunction(ProcessorForm.stepOption(index), label: ":on")
-        guard case .some(.connector(let table)) = self.values[option], table.name == TableDefinition.constructor else {
+        guard case .some(.connector(let table)) = self.values[option],
+            [TableDefinition.constructor, StoreConnector.map.rawValue].contains(table.name)
+        else {
             let found = self.values[option]?.typeName ?? TypeName.nil
             let message = "enrich needs a table, got \(found)"
             self.report("option-type", message, help: "write \(TableDefinition.usage)", option: option)
@@ -109,11 +111,12 @@ extension JobOptionReader {
                 self.reportSides("can't call an output \"\(name)\": use letters, digits, - and _", option: option)
                 return nil
             }
+            let value = self.actorSink(value, option: option).map { Constant.connector($0) } ?? value
             guard case .connector(let sink) = value, StreamSetting(rawValue: sink.name) == nil else {
                 self.reportSides("needs a sink for :\(name), got \(value.typeName)", option: option)
                 return nil
             }
-            return SideOutput(name: name, sink: sink, format: self.format(of: sink, fallback: nil))
+            return SideOutput(name: name, sink: sink, format: self.sinkFormat(of: sink))
         }
     }
 

@@ -26,7 +26,7 @@ extension JobOptionReader {
         let kind = self.form.kind
         self.checkNames()
         let input = self.connector(kind.sourceOption, noun: "a source", example: "(kafka-stream \"events\")")
-        let output = self.sink(kind.sinkOption)
+        let output = self.actorSink(self.values[kind.sinkOption], option: kind.sinkOption) ?? self.sink(kind.sinkOption)
         let window = self.window()
         let settings = self.streamSettings(input: input, output: output, hasSlide: window?.hasSlide ?? true)
         let functions = self.form.processor.map { self.functions(of: $0) } ?? self.jobFunctions()
@@ -66,11 +66,13 @@ extension JobOptionReader {
         settings.trigger = self.trigger()
         settings.late = self.sink("late")
         settings.alerts = self.sink("alerts")
+        self.refuseStore(settings.late, option: "late")
+        self.refuseStore(settings.alerts, option: "alerts")
         settings.sides = self.sides()
         settings.onError = self.errorPolicy()
         settings.memoryBytes = self.memory()
         if let input { settings.format = self.streamFormat(of: input) }
-        if let output { settings.sinkFormat = self.format(of: output, fallback: nil) }
+        if let output { settings.sinkFormat = self.sinkFormat(of: output) }
         return settings
     }
 

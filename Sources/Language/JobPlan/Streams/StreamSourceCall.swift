@@ -39,14 +39,14 @@ extension JobOptionReader {
     mutating func streamFormat(of input: ConnectorCall) -> RecordFormat {
         let fallback = self.values["format"]
         guard input.name == StreamSourceCall.union else {
-            return self.format(of: input, fallback: fallback, standard: .json)
+            return self.sourceFormat(of: input, fallback: fallback)
         }
         self.checkUnion(input)
         let parts = StreamSourceCall.parts(of: input)
         if parts.count > StreamSourceCall.countLimit {
             self.reportUnion("a stream reads \(parts.count) sources, \(StreamSourceCall.countLimit) are allowed", input)
         }
-        let formats = parts.map { self.format(of: $0.call, fallback: fallback, standard: .json) }
+        let formats = parts.map { self.sourceFormat(of: $0.call, fallback: fallback) }
         guard let first = formats.first else { return .json }
         if let other = formats.first(where: { $0 != first }) {
             let names = "one has \(first.name), another \(other.name)"

@@ -43,6 +43,10 @@ extension JobOptionReader {
             self.reportTable("a table is made of one source, and of no union", at: call)
             return nil
         }
+        guard !source.isStoreSource else {
+            self.reportTable("a table can't be made of a queue or of changes; lookup reads a map itself", at: call)
+            return nil
+        }
         guard let key = call.option("key")?.optionText else {
             self.reportTable("a table needs a field as :key", at: call)
             return nil
@@ -51,7 +55,7 @@ extension JobOptionReader {
         switch format {
         case .json: break
         case .csv(let dialect) where dialect.hasHeader: break
-        case .text, .csv, .bytes:
+        case .text, .csv, .bytes, .stored:
             let message = "the records of a table have fields, and those of format \(format.name) don't"
             self.reportTable(message, at: call)
             return nil

@@ -3,16 +3,31 @@ package import FluentSyntax
 extension Program {
     package var joinsCluster: Bool { self.forms.contains { $0.containsAny { $0.builtin == .clusterJoin } } }
 
+    /// Whether it has functions that run when a map or the cluster changes, which another run does not repeat.
+    package var hasEventHandlers: Bool {
+        let builtins: [Builtin?] = [.watchMap, .clusterOnNodeJoin, .clusterOnNodeLeave]
+        return self.forms.contains { $0.containsAny { builtins.contains($0.builtin) } }
+    }
+
+    package func definesActor(_ type: String) -> Bool {
+        self.forms.contains { form in
+            if case .define(type, let value) = form.kind { value.builtin == .distributedActor } else { false }
+        }
+    }
+
     /// For each form whether the actors above it must run by then.
     ///
     /// They begin as late as they can: with all that is defined until then, and in the cluster that was joined.
     package var needActors: [Bool] {
         // Whether something that was defined above can reach actors when it is called.
         var hasReachingFunction = false
+        let hasActorSink = self.forms.contains(where: \.mayWriteToActors)
         return self.forms.map { form in
             guard case .define(_, let value) = form.kind else { return form.builtin != .clusterJoin }
             guard value.builtin != .distributedActor, value.builtin != .invariant else { return false }
-            let reaches = value.containsAny { $0.builtin?.effects.contains(.startsActors) == true }
+            let reaches = value.containsAny {
+                $0.builtin?.effects.contains(.startsActors) == true || hasActorSink && $0.builtin == .submitJob
+            }
             defer { hasReachingFunction = hasReachingFunction || reaches }
             let usesGlobals = value.containsAny { if case .global = $0.kind { true } else { false } }
             return !form.onlyDefines && (reaches || (hasReachingFunction && usesGlobals))
@@ -28,6 +43,18 @@ extension Program {
 }
 
 extension Expression {
+    /// Whether it defines a job whose sink is not known to be something else than an actor type.
+    fileprivate var mayWriteToActors: Bool {
+        guard case .defineJob(let job) = self.kind else { return false }
+        return job.options.contains { option in
+            guard option.name == "sides" || option.name.contains("sink") || option.name == "output" else {
+                return false
+            }
+            if case .connector = option.value.kind { return false }
+            return true
+        }
+    }
+
     fileprivate func addPassedGlobals(to names: inout Set<String>) {
         if case .global(let name) = self.kind { names.insert(name) }
         guard case .call(let function, let arguments) = self.kind, case .global = function.kind else {

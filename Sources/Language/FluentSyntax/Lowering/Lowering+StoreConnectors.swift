@@ -1,0 +1,64 @@
+import CoreTypes
+
+/// Maps, queues and actor types as the sources and sinks of jobs.
+extension Lowering {
+    /// Lowers `(changes MAP :retain SIZE)`.
+    mutating func lowerChanges(_ items: [SyntaxNode], range: SourceRange) -> Expression {
+        let (arguments, written) = self.callParts(items)
+        let help = "write \(StoreConnector.changesUsage)"
+        guard arguments.count == 1 else {
+            let message = "changes takes one map, got \(Self.counted(arguments.count))"
+            return self.fail("argument-count", message, help: help, at: range)
+        }
+        var options: [JobForm.Option] = []
+        for option in written {
+            let value = self.lower(option.value)
+            if option.name != "retain" {
+                self.reportUnknownOption(option, of: StoreConnector.changes.rawValue, among: ["retain"])
+            } else if let size = value.constant, StoreConnector.retainedBytes(of: size) == nil {
+                self.diagnostics.error("option-value", StoreConnector.retainProblem, help: help, at: value.range)
+            }
+            options.append(JobForm.Option(name: option.name, value: value))
+        }
+        let map = self.connectorCalls.definition(of: arguments[0])
+        var found = map.constant?.typeName
+        if case .connector(let name, _, _) = map.kind, name != StoreConnector.map.rawValue { found = name }
+        if let found, !self.diagnostics.hasError(in: range) {
+            let message = "changes needs a distributed map, found \(found)"
+            self.diagnostics.error("option-type", message, help: help, at: arguments[0].range)
+        }
+        self.checkIsStrong(map, "a source", at: arguments[0].range)
+        let name = StoreConnector.changes.rawValue
+        return Expression(.connector(name: name, arguments: arguments, options: options), range: range)
+    }
+
+    /// Checks a value if it is known to be a map, a queue, changes or an actor type, and returns whether it is.
+    mutating func checkStoreConnector(_ value: Expression, role: String, as use: ConnectorRole) -> Bool {
+        let defined = self.connectorCalls.definition(of: value)
+        if case .symbol(let name)? = defined.constant { return !use.isSource && ConnectorName(rawValue: name) == nil }
+        guard case .connector(let name, _, _) = defined.kind, !self.addedConnectors.contains(name),
+            let connector = StoreConnector(rawValue: name)
+        else { return false }
+        let help: String
+        if use.isSource, !connector.isSource {
+            help = "a stream reads its entries and their changes with (changes MAP)"
+        } else if use == .batchSource {
+            help = "it never ends, so only define-streaming-job and define-stream-processor can read it"
+        } else if !use.isSource, !connector.isSink {
+            help = "write to the map itself"
+        } else {
+            self.checkIsStrong(defined, "a sink", at: value.range)
+            return true
+        }
+        self.diagnostics.error("option-type", "\(role) can't be \(name)", help: help, at: value.range)
+        return true
+    }
+
+    private mutating func checkIsStrong(_ map: Expression, _ use: String, at range: SourceRange) {
+        guard case .connector(StoreConnector.map.rawValue, _, let options) = map.kind,
+            options.contains(where: { $0.name == "consistency" && $0.value.constant?.optionText == "eventual" }),
+            !self.diagnostics.hasError(in: range)
+        else { return }
+        self.diagnostics.error("option-value", StoreConnector.consistencyProblem(use), at: range)
+    }
+}

@@ -1,0 +1,44 @@
+import FluentSyntax
+
+/// Maps, queues and actor types among the evaluated options of a job.
+extension JobOptionReader {
+    /// Returns the sink that the name of an actor type stands for.
+    func actorSink(_ value: Constant?, option: String) -> ConnectorCall? {
+        guard case .symbol(let type)? = value else { return nil }
+        let name = StoreConnector.actorType.rawValue
+        return ConnectorCall(name: name, arguments: [.symbol(type)], options: [], range: self.place(of: option))
+    }
+
+    /// The format in which a job writes to a sink: the store takes values and not text.
+    mutating func sinkFormat(of sink: ConnectorCall) -> RecordFormat {
+        sink.isStoreSink ? .stored : self.format(of: sink, fallback: nil)
+    }
+
+    /// Reports a map or a queue that is given to an option whose records are written as JSON.
+    mutating func refuseStore(_ sink: ConnectorCall?, option: String) {
+        guard let sink, sink.isStoreSink else { return }
+        self.report(
+            "option-type",
+            "the sink of :\(option) can't be \(sink.name)",
+            help: "write these records to files, a topic or (stdout)",
+            option: option
+        )
+    }
+
+    /// The format of one source of a stream.
+    ///
+    /// The store delivers values, which are planned like the records of JSON.
+    mutating func sourceFormat(of source: ConnectorCall, fallback: Constant?) -> RecordFormat {
+        source.isStoreSource ? .json : self.format(of: source, fallback: fallback, standard: .json)
+    }
+}
+
+extension ConnectorCall {
+    fileprivate var isStoreSink: Bool { StoreConnector(rawValue: self.name)?.isSink == true }
+
+    /// A connector of another package may be called `changes` as well, but it cannot take a map.
+    var isStoreSource: Bool {
+        if case .connector? = self.arguments.first { return self.name == StoreConnector.changes.rawValue }
+        return self.name == StoreConnector.queue.rawValue
+    }
+}
