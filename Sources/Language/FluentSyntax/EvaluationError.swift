@@ -29,6 +29,8 @@ package struct EvaluationError: Error, Hashable, Sendable {
         case cancelled
         /// A host function failed: a job that can't be submitted, a wait that failed.
         case host(message: String)
+        /// A job could not read a map, which is no fault of the record.
+        case lookupFailed(message: String)
     }
 
     package let code: Code
@@ -78,13 +80,14 @@ extension EvaluationError.Code {
         case .unsetParameter: "unset-parameter"
         case .cancelled: "cancelled"
         case .host: "host"
+        case .lookupFailed: "lookup-failed"
         }
     }
 
     /// Whether it is the program that is wrong, whatever the values are.
     package var isProgramFault: Bool {
         switch self {
-        case .undefined, .unsetParameter: true
+        case .undefined, .unsetParameter, .lookupFailed: true
         default: false
         }
     }
@@ -139,7 +142,7 @@ extension EvaluationError.Code {
             "the parameter \(name) isn't set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
         case .cancelled:
             "\(what) wasn't finished: the job was cancelled"
-        case .host(let message):
+        case .host(let message), .lookupFailed(let message):
             message
         }
     }

@@ -154,10 +154,21 @@ struct FunctionUseCheck {
         let wasInTransaction = self.isInTransaction
         defer { self.isInTransaction = wasInTransaction }
         for (index, argument) in arguments.enumerated() {
+            // A job reads a map through a cache, so the map itself does not travel.
+            if builtin == .lookup, index == 0, self.isNameOfMap(argument) { continue }
             self.isInTransaction = wasInTransaction || index == builtin.repeatedArgument
             self.visit(argument, owner)
         }
         if builtin.effects.contains(.serializes) { self.checkEmitted(arguments, by: builtin) }
+    }
+
+    private func isNameOfMap(_ value: Expression) -> Bool {
+        switch value.kind {
+        case .variable: self.boundWord(value) == DataForm.map.noun
+        // The definition may follow the function that uses it; anything but a table or a map fails when it is used.
+        case .global: self.boundWord(value) ?? DataForm.map.noun == DataForm.map.noun
+        default: false
+        }
     }
 
     private mutating func note(_ function: FunctionBinding) {

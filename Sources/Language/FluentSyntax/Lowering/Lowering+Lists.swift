@@ -42,6 +42,7 @@ extension Lowering {
         if let form = DataForm(rawValue: word) { return self.lowerDataForm(form, items, range: range) }
         if let builtin = Builtin(name: word) { return self.lowerBuiltin(builtin, items, range: range) }
         if self.addedConnectors.contains(word) { return self.lowerConnector(items, range: range) }
+        if word == StoreConnector.changes.rawValue { return self.lowerChanges(items, range: range) }
         return self.lowerUnknownCall(word, items, range: range)
     }
 
