@@ -1,0 +1,82 @@
+package import FluentSyntax
+internal import Synchronization
+
+/// Counts the changes of a ``LiveTable``, so that a subtask can validate its cache without a lock.
+package final class ChangeCounter: Sendable {
+    private let count = Atomic<UInt64>(0)
+
+    package init() {}
+
+    package func increment() { self.count.wrappingAdd(1, ordering: .releasing) }
+
+    var value: UInt64 { self.count.load(ordering: .acquiring) }
+}
+
+/// A table whose entries change while a job runs: a distributed map.
+package protocol LiveTable: Sendable {
+    /// Is incremented after ``value(of:)`` may have started to return something else.
+    var changes: ChangeCounter { get }
+
+    /// Returns the encoded value of an encoded key, and may wait for the store.
+    func value(of key: [UInt8]) throws(EvaluationError.Code) -> [UInt8]?
+}
+
+/// The entries of a ``LiveTable`` that one subtask has looked up since the table last changed.
+///
+/// The layout is that of ``LookupTable``. A full cache is emptied.
+struct LiveTableCache: ~Copyable {
+    private let table: any LiveTable
+    private let changes: ChangeCounter
+    private var seenChanges: UInt64 = 0
+    private var entries = ByteBuffer()
+    private var slots: [UInt64] = []
+    private var entryCount = 0
+
+    private static let slotCount = 1 << 16
+    private static let bytesLimit = 2 << 20
+
+    init(_ table: any LiveTable) {
+        self.table = table
+        self.changes = table.changes
+    }
+
+    /// The result is valid until the next call.
+    mutating func value(of key: Bytes) throws(EvaluationError.Code) -> Bytes? {
+        let changes = self.changes.value
+        if changes != self.seenChanges {
+            self.seenChanges = changes
+            self.removeAll()
+        }
+        let known = LookupTable.find(key, in: self.slots, self.entries.bytes)
+        let position = if let known { known } else { try self.fetch(key) }
+        let value = LookupEntry(self.entries.bytes, at: position).record
+        return value.count == 0 ? nil : value
+    }
+
+    private mutating func removeAll() {
+        self.entries.removeAll()
+        self.slots.removeAll(keepingCapacity: true)
+        self.entryCount = 0
+    }
+
+    private mutating func fetch(_ key: Bytes) throws(EvaluationError.Code) -> Int {
+        let value = try self.table.value(of: key.array) ?? []
+        if self.entryCount >= Self.slotCount / 2 || self.entries.count >= Self.bytesLimit { self.removeAll() }
+        if self.slots.isEmpty { self.slots.append(contentsOf: repeatElement(0, count: Self.slotCount)) }
+        let position = self.entries.count
+        self.entries.append(littleEndian: UInt32(key.count))
+        self.entries.append(littleEndian: UInt32(value.count))
+        self.entries.append(key)
+        for byte in value { self.entries.append(byte) }
+        LookupTableBuilder.set(key, to: position, in: &self.slots, replacing: nil)
+        self.entryCount += 1
+        return position
+    }
+}
+
+/// Holds a cache in an array.
+final class LiveTableSlot {
+    var cache: LiveTableCache
+
+    init(_ table: any LiveTable) { self.cache = LiveTableCache(table) }
+}
