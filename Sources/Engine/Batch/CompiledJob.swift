@@ -137,7 +137,7 @@ package final class CompiledJob: Sendable {
         switch self.decode.format {
         case .text, .json: .lines(lengthLimit: Self.lineBytesLimit)
         case .csv: .stream
-        case .bytes: .whole(lengthLimit: self.limits.memoryBytes)
+        case .bytes, .stored: .whole(lengthLimit: self.limits.memoryBytes)
         }
     }
 

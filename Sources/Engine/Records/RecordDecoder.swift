@@ -192,7 +192,7 @@ struct RecordDecoder: ~Copyable {
         case .csv:
             guard try self.decodeCSV(in: &arena) else { return false }
             if self.hasPlaceFields { try self.addPlaceFields(in: &arena) }
-        case .bytes:
+        case .bytes, .stored:
             guard self.position < self.count else { return false }
             self.recordOffset = 0
             self.rawBytes = unsafe Bytes(start: self.base, count: self.count)
@@ -327,7 +327,7 @@ struct RecordDecoder: ~Copyable {
         let start = unsafe message.baseAddress?.assumingMemoryBound(to: UInt8.self) ?? self.base
         self.rawBytes = unsafe Bytes(start: start, count: message.count)
         switch self.format {
-        case .text, .bytes:
+        case .text, .bytes, .stored:
             self.record = Value(.string, text: self.rawBytes)
         case .json:
             let readableCount = unsafe Self.readableCount(behind: start + message.count)
@@ -372,6 +372,18 @@ struct RecordDecoder: ~Copyable {
         var json = ValueJSON()
         try json.append(self.record, to: &self.text)
         self.rawBytes = self.text.bytes
+    }
+
+    /// Takes a value of the transactional store, whose bytes must stay as they are while the record is used.
+    mutating func decode(stored value: UnsafeRawBufferPointer, at place: RecordPlace, in arena: inout Arena) throws {
+        let start = unsafe value.baseAddress?.assumingMemoryBound(to: UInt8.self) ?? self.base
+        // Late and rejected records are written as text.
+        try self.decode(
+            encoded: unsafe Bytes(start: start, count: value.count),
+            at: place,
+            writesText: true,
+            in: &arena
+        )
     }
 
     /// Bytes up to the end of the page: they can be read if the one before them can.

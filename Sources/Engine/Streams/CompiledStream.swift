@@ -117,7 +117,7 @@ package final class CompiledStream: Sendable {
         switch self.plan.decode.format {
         case .text, .json: .lines(lengthLimit: CompiledJob.lineBytesLimit)
         case .csv: .stream
-        case .bytes: .whole(lengthLimit: self.limits.memoryBytes)
+        case .bytes, .stored: .whole(lengthLimit: self.limits.memoryBytes)
         }
     }
 

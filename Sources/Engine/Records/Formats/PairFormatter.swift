@@ -10,6 +10,7 @@ internal import JobPlan
 /// | json   | `{"key":…,"value":…}`                                                                        |
 /// | csv    | the key, then the value, or each element of a list value, as fields (``CSVFormatter``)       |
 /// | bytes  | the text of the value as it is                                                               |
+/// | stored | a frame of ``StoredRecord``                                                                  |
 package struct PairFormatter: ~Copyable {
     private let format: RecordFormat
     private(set) var buffer = ByteBuffer(capacity: 64 << 10)
@@ -33,7 +34,7 @@ package struct PairFormatter: ~Copyable {
         case .text: .text
         case .json: .json
         case .csv: .csv
-        case .bytes: .bytes
+        case .bytes, .stored: .bytes
         }
     }
 
@@ -66,6 +67,7 @@ package struct PairFormatter: ~Copyable {
         case .csv: try self.csv.append(key: key, value: value, to: &self.buffer)
         case .bytes:
             try self.appendRaw(value)
+        case .stored: try StoredRecord.appendFrame(key: key, value: value, to: &self.buffer)
         }
     }
 
@@ -101,6 +103,7 @@ package struct PairFormatter: ~Copyable {
             self.buffer.append(UInt8(ascii: "\n"))
         case .csv: try self.csv.append(record: record, to: &self.buffer)
         case .bytes: try self.appendRaw(record)
+        case .stored: try StoredRecord.appendFrame(key: .nil, value: record, to: &self.buffer)
         }
     }
 

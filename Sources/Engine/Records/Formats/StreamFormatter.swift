@@ -52,7 +52,7 @@ struct StreamFormatter: ~Copyable {
     var writesMapsAsJSON: Bool {
         switch self.form {
         case .lines: self.content != .pairs && self.writesJSONLines
-        case .messages: true
+        case .messages: if case .stored = self.format { false } else { true }
         }
     }
 
@@ -108,7 +108,7 @@ struct StreamFormatter: ~Copyable {
     private var writesJSONLines: Bool {
         switch self.format {
         case .text, .json: true
-        case .csv, .bytes: false
+        case .csv, .bytes, .stored: false
         }
     }
 
@@ -119,12 +119,18 @@ struct StreamFormatter: ~Copyable {
         to block: OutputBlock
     ) throws(ValueWalkError) {
         self.buffer.removeAll(capacityLimit: Self.keptBytes)
+        if case .stored = self.format {
+            let keyCount = try StoredRecord.append(key: key, value: value, to: &self.buffer)
+            let bytes = self.buffer.bytes
+            let storedKey = keyCount == 0 ? nil : bytes.slice(0, keyCount)
+            return Self.append(storedKey, bytes.slice(keyCount, bytes.count), timestamp, to: block)
+        }
         try Self.append(text: key, to: &self.buffer)
         let keyCount = self.buffer.count
         let isJSON: Bool =
             switch self.format {
             case .json: true
-            case .text, .csv, .bytes: false
+            case .text, .csv, .bytes, .stored: false
             }
         if isJSON {
             var json = ValueJSON()

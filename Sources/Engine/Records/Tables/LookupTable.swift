@@ -13,14 +13,22 @@ package final class LookupTable: @unchecked Sendable {
     private let spelledNumbers: SpelledNumbers
     package let recordCount: Int
 
+    /// The map that is read instead of the entries.
+    let live: (any LiveTable)?
+
     static let headerBytes = 8
     static let tagBits: UInt64 = 16
 
-    init(entries: consuming ByteBuffer, slots: [UInt64], recordCount: Int) {
+    init(entries: consuming ByteBuffer, slots: [UInt64], recordCount: Int, live: (any LiveTable)? = nil) {
+        self.live = live
         self.spelledNumbers = SpelledNumbers(entries: entries.bytes, of: slots)
         self.entries = entries
         self.slots = slots
         self.recordCount = recordCount
+    }
+
+    package convenience init(_ live: any LiveTable) {
+        self.init(entries: ByteBuffer(), slots: [], recordCount: 0, live: live)
     }
 
     package var byteCount: Int { self.entries.count + self.slots.count * MemoryLayout<UInt64>.stride }

@@ -186,7 +186,7 @@ package struct LookupTableBuilder: ~Copyable {
     }
 
     /// Writes the position of a key's entry, in the place of another of the same key where there is one.
-    private static func set(_ key: Bytes, to position: Int, in slots: inout [UInt64], replacing known: Int?) {
+    static func set(_ key: Bytes, to position: Int, in slots: inout [UInt64], replacing known: Int?) {
         let hash = ValueCodec.hash(key)
         let tag = hash >> (64 - LookupTable.tagBits)
         let old = known.map { UInt64($0 + 1) << LookupTable.tagBits | tag } ?? 0

@@ -9,6 +9,9 @@ internal import JobPlan
 package final class RecordSurroundings {
     /// In the order of the program's numbers.
     private let tables: [LookupTable]
+
+    /// In the order of the program's references to distributed data.
+    private let maps: [LiveTableSlot]
     let sides: [SideStream]
 
     /// Whose message is being worked on; nil: a record of a file.
@@ -23,6 +26,7 @@ package final class RecordSurroundings {
 
     init(tables: [LookupTable], sides: [SideStream] = []) {
         self.tables = tables
+        self.maps = tables.compactMap(\.live).map { LiveTableSlot($0) }
         self.sides = sides
     }
 
@@ -118,7 +122,11 @@ package final class RecordSurroundings {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         let table = unsafe arguments[0]
-        guard table.has(.handle), self.tables.indices.contains(Int(table.bits)) else {
+        if table.dataForm == .map, self.maps.indices.contains(Int(table.bits)) {
+            let value = try unsafe self.value(of: arguments[1], in: self.maps[Int(table.bits)], at: range, in: &arena)
+            return unsafe value ?? (arguments.count > 2 ? arguments[2] : .nil)
+        }
+        guard table.has(.handle), table.dataForm == nil, self.tables.indices.contains(Int(table.bits)) else {
             let found = table.tag.typeName
             throw EvaluationError(
                 .typeMismatch(operation: Builtin.lookup.name, expected: "a table", found: found),
@@ -137,6 +145,29 @@ package final class RecordSurroundings {
             return try ValueCodec.decode(record, in: &arena, text: .borrowed)
         } catch {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
+        }
+    }
+
+    private func value(
+        of key: Value,
+        in map: LiveTableSlot,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value? {
+        self.key.removeAll()
+        do { try ValueCodec.encodeKey(key, into: &self.key) } catch {
+            throw EvaluationError(error.code(operation: "lookup", expected: "a key"), at: range)
+        }
+        let found: Bytes?
+        do { found = try map.cache.value(of: self.key.bytes) } catch { throw EvaluationError(error, at: range) }
+        guard let found else { return nil }
+        do {
+            // The next lookup may empty the cache.
+            return try ValueCodec.decode(found, in: &arena, text: .copied)
+        } catch .outOfMemory {
+            throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
+        } catch {
+            throw EvaluationError(.host(message: "lookup: the bytes of the entry are not a value"), at: range)
         }
     }
 

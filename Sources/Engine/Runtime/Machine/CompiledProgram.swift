@@ -49,6 +49,8 @@ package final class CompiledProgram: Sendable {
     let connectors: [ConnectorShape]
 
     /// The tables that its functions look up: the value of each is a handle with its index.
+    ///
+    /// The calls of its ``references`` follow them, because jobs look up maps as well.
     package let tables: [ConnectorCall]
 
     /// The exact data that its functions name, in the same way.
@@ -78,7 +80,7 @@ package final class CompiledProgram: Sendable {
         self.ranges = parts.ranges
         self.regexes = parts.regexes
         self.connectors = parts.connectors
-        self.tables = parts.tables
+        self.tables = parts.tables + parts.referenceCalls
         self.references = parts.references
         self.globalNames = parts.globalNames
         self.globalSlots = Dictionary(uniqueKeysWithValues: zip(parts.globalNames, parts.globalNames.indices))
@@ -124,6 +126,7 @@ struct ProgramParts {
     var connectors: [CompiledProgram.ConnectorShape] = []
     var tables: [ConnectorCall] = []
     var references: [DataReference] = []
+    var referenceCalls: [ConnectorCall] = []
     var globalNames: [String] = []
     var globalTexts: [Value] = []
     var namedFunctions: [String: Value] = [:]

@@ -106,7 +106,7 @@ extension EvaluationError.Code {
     /// Limits of a record and its cancellation can't be caught: what caught them would run on.
     var isCatchable: Bool {
         switch self {
-        case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled: false
+        case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled, .lookupFailed: false
         case .typeMismatch, .integerOverflow, .divisionByZero, .indexOutOfRange, .invalidArgument, .argumentCount,
             .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host:
             true

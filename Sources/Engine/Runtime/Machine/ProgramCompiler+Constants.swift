@@ -188,6 +188,7 @@ extension ProgramCompiler {
         }
         if let known = self.parts.references.firstIndex(of: reference) { return known }
         self.parts.references.append(reference)
+        self.parts.referenceCalls.append(call)
         return self.parts.references.count - 1
     }
 

@@ -228,7 +228,10 @@ package struct StreamMapStage: ~Copyable {
         return try self.process(self.messageDecoder, split: split, sourceTime: message.timestamp) {
             decoder,
             arena in
-            try unsafe decoder.decode(value, at: RecordPlace(resource: name, offset: message.position), in: &arena)
+            let place = RecordPlace(resource: name, offset: message.position)
+            guard message.isEncodedValue else { return try unsafe decoder.decode(value, at: place, in: &arena) }
+            try unsafe decoder.decode(stored: value, at: place, in: &arena)
+            return true
         }
     }
 
