@@ -1,0 +1,161 @@
+package import Environment
+internal import Synchronization
+internal import WireFormat
+
+/// Where a worker reaches the process that started it, on the loopback interface.
+package struct ParentAddress: Hashable, Sendable {
+    let port: Int
+    let token: JobToken
+
+    static let host = "127.0.0.1"
+
+    package var text: String { "\(self.port):\(self.token.text)" }
+
+    fileprivate init(port: Int, token: JobToken) {
+        self.port = port
+        self.token = token
+    }
+
+    /// Returns nil if the string is not the ``text`` of an address.
+    package init?(_ text: String) {
+        let parts = text.split(separator: ":")
+        guard parts.count == 2, let port = UInt16(parts[0]), let token = JobToken(String(parts[1])) else { return nil }
+        self.init(port: Int(port), token: token)
+    }
+}
+
+/// Serves requests of the workers that this process starts, without interpreting them.
+///
+/// The first message of a connection is the token. Every later message is a number and a request, and its response has
+/// the same number. A worker's threads wait for their responses, which bounds the requests in flight.
+package final class ParentListener: Sendable {
+    /// Is called on the transport's thread, and may respond later from any thread.
+    package typealias Handler = @Sendable (_ request: [UInt8], _ respond: @escaping @Sendable ([UInt8]) -> Void) -> Void
+
+    package let address: ParentAddress
+    private let transport: Transport
+    private let gate = Gate()
+
+    /// Keeps late responses away from a transport that has been closed.
+    private final class Gate: Sendable {
+        let isOpen = Mutex(true)
+    }
+
+    /// Isolation: the transport's thread.
+    private final class Connection {
+        var link: MessageLink?
+        var isKnown = false
+    }
+
+    package init(token: JobToken, handler: @escaping Handler) throws(EnvironmentError) {
+        let transport = Transport()
+        do throws(EnvironmentError) {
+            let port = try transport.listen(on: ParentAddress.host) { [gate] in Self.makeInput(token, gate, handler) }
+            self.address = ParentAddress(port: port, token: token)
+        } catch {
+            transport.close()
+            throw error
+        }
+        self.transport = transport
+    }
+
+    package func close() {
+        self.gate.isOpen.withLock { $0 = false }
+        self.transport.close()
+    }
+
+    private static func makeInput(_ token: JobToken, _ gate: Gate, _ handler: @escaping Handler) -> MessageAssembler {
+        let connection = Connection()
+        let take = { (message: [UInt8]) throws in
+            guard connection.isKnown, let link = connection.link else {
+                guard JobToken(String(decoding: message, as: UTF8.self)) == token else { throw ExchangeError.otherJob }
+                connection.isKnown = true
+                return
+            }
+            let (number, request) = try ParentLink.split(message)
+            handler(request) { response in
+                gate.isOpen.withLock { if $0 { link.send(ParentLink.join(number, response)) } }
+            }
+        }
+        return MessageAssembler(
+            isFirstLimited: true,
+            MessageAssembler.Receiver(open: { connection.link = $0 }, take: take, close: { _ in connection.link = nil })
+        )
+    }
+}
+
+/// A worker's connection to a ``ParentListener``, which is opened on demand and again after it has ended.
+///
+/// Isolation: any thread. It lasts as long as the process.
+package final class ParentLink: Sendable {
+    private struct State {
+        var link: MessageLink?
+        var isConnecting = false
+        var lastNumber: UInt64 = 0
+        var unsent: [[UInt8]] = []
+        var waiting: [UInt64: @Sendable ([UInt8]?) -> Void] = [:]
+    }
+
+    private let address: ParentAddress
+    private let transport = Transport()
+    private let state = Mutex(State())
+
+    package init(_ address: ParentAddress) { self.address = address }
+
+    /// `receive` is called once on the transport's thread, with nil if the connection ends before the response.
+    package func send(_ request: [UInt8], receive: @escaping @Sendable ([UInt8]?) -> Void) {
+        let connects = self.state.withLock { state in
+            state.lastNumber += 1
+            state.waiting[state.lastNumber] = receive
+            let message = Self.join(state.lastNumber, request)
+            if let link = state.link {
+                link.send(message)
+                return false
+            }
+            state.unsent.append(message)
+            return !exchange(&state.isConnecting, with: true)
+        }
+        guard connects else { return }
+        let parent = WorkerAddress(place: 0, host: ParentAddress.host, port: self.address.port)
+        self.transport.connect(to: parent, makeEnd: { self.makeInput() }) { _ in self.disconnect() }
+    }
+
+    private func makeInput() -> MessageAssembler {
+        let open = { (link: MessageLink) in
+            self.state.withLock { state in
+                link.send(Array(self.address.token.text.utf8))
+                for message in exchange(&state.unsent, with: []) { link.send(message) }
+                state.link = link
+            }
+        }
+        let take = { (message: [UInt8]) throws in
+            let (number, response) = try Self.split(message)
+            let receive = self.state.withLock { $0.waiting.removeValue(forKey: number) }
+            receive?(response)
+        }
+        return MessageAssembler(
+            isFirstLimited: false,
+            MessageAssembler.Receiver(open: open, take: take, close: { _ in self.disconnect() })
+        )
+    }
+
+    private func disconnect() {
+        let waiting = self.state.withLock { state in
+            (state.link, state.isConnecting, state.unsent) = (nil, false, [])
+            return exchange(&state.waiting, with: [:])
+        }
+        for receive in waiting.values { receive(nil) }
+    }
+
+    fileprivate static func join(_ number: UInt64, _ body: [UInt8]) -> [UInt8] {
+        var writer = MessageWriter(capacity: body.count + 12)
+        writer.write(number)
+        writer.write(body)
+        return writer.bytes
+    }
+
+    fileprivate static func split(_ message: [UInt8]) throws(MessageError) -> (number: UInt64, body: [UInt8]) {
+        var reader = MessageReader(message)
+        return (try reader.read(), try reader.readBytes())
+    }
+}
