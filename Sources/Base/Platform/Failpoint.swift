@@ -32,6 +32,9 @@ package enum Failpoint: String, CaseIterable, Sendable {
     case transactionCommitted = "transaction-committed"
     case deliveryRecorded = "delivery-recorded"
 
+    /// One transaction of a job's output to a map, a queue or actors has committed.
+    case partCommitted = "part-committed"
+
     /// A checkpoint that newer ones replace is about to be removed; it is.
     case removalBegun = "removal-begun"
     case removalEnded = "removal-ended"

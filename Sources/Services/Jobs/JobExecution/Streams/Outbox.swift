@@ -52,7 +52,12 @@ final class OutboxSink: StreamSink {
         content: SinkContent,
         wake: @escaping @Sendable () -> Void
     ) throws(ConnectorError) -> any StreamWriter {
-        OutboxWriter(disk: self.disk, directory: self.directory, subtask: subtask)
+        OutboxWriter(
+            disk: self.disk,
+            directory: self.directory,
+            subtask: subtask,
+            sink: self.base as? any ValidatingSink
+        )
     }
 }
 
@@ -61,10 +66,12 @@ final class OutboxWriter: StreamWriter {
     private let disk: any Disk
     private let directory: String
     private let subtask: Int
+    private let sink: (any ValidatingSink)?
     private var file: RecordFileWriter?
     private var draftCount = 0
 
-    init(disk: any Disk, directory: String, subtask: Int) {
+    init(disk: any Disk, directory: String, subtask: Int, sink: (any ValidatingSink)? = nil) {
+        self.sink = sink
         self.disk = disk
         self.directory = directory
         self.subtask = subtask
@@ -73,6 +80,7 @@ final class OutboxWriter: StreamWriter {
     private var draft: String { "\(self.directory)/draft-\(self.subtask)-\(self.draftCount)" }
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
+        try self.sink?.validate(records, from: first)
         do throws(CheckpointError) {
             let file = try self.openFile()
             try file.append(records, from: first)
@@ -169,6 +177,8 @@ final class OutboxDelivery: Sendable {
     var isBusy: Bool { self.state.withLock { $0.isBusy } }
 
     var failure: ConnectorError? { self.state.withLock { $0.failure } }
+
+    var partialCheckpoint: Int64? { (self.route.delivery as? any PartialDelivery)?.partialCheckpoint }
 
     /// Fences whoever delivered before, and answers the checkpoint delivered last.
     func open() throws(ConnectorError) -> Int64? {

@@ -105,11 +105,13 @@ struct StreamDeliveries {
         for delivery in self.deliveries {
             let marker = try delivery.open()
             let recorded = try self.recorded(delivery.sink)
-            newest = max(newest, marker ?? 0, recorded ?? 0)
+            newest = max(newest, marker ?? 0, recorded ?? 0, delivery.partialCheckpoint ?? 0)
             // One that is there may be about to be forgotten.
             if marker == nil { self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
             let number = manifest?.number ?? 0
-            if !self.job.options.allowsDuplicates { try Self.check(marker, recorded, against: number) }
+            if !self.job.options.allowsDuplicates {
+                try Self.check(delivery.partialCheckpoint ?? marker, recorded, against: number)
+            }
             guard let manifest else { continue }
             let tokens = manifest.deliveries.filter { $0.sink == delivery.sink.rawValue }.map(\.token)
             guard !tokens.isEmpty, marker ?? 0 < number else { continue }

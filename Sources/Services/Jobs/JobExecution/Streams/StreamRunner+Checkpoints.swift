@@ -127,6 +127,9 @@ extension StreamRunner {
         }
         self.deliver(outputs, checkpoint: number)
         try self.deliveries.finish()
+        for (part, splits) in draft.positions {
+            try (self.job.endpoints.sources.parts[part].source as? any RetainingSource)?.acknowledge(splits)
+        }
         self.endNumber = number
     }
 

@@ -30,7 +30,7 @@ package final class JobTables: Sendable {
             var read: [LookupTable] = []
             for table in self.tables {
                 read += try TableSource.read([table], bytesLimit: left)
-                if table.definition.memoryBytes == nil { left -= Int64(read[read.count - 1].byteCount) }
+                if !table.hasOwnLimit { left -= Int64(read[read.count - 1].byteCount) }
             }
             return read
         }

@@ -5,12 +5,23 @@ internal import Platform
 
 /// What one table that functions look up is read from.
 package struct TableSource: Sendable {
-    package let definition: TableDefinition
-    package let source: any Source
+    private enum Origin {
+        case records(RecordTable)
+        case map(@Sendable (_ bytesLimit: Int64) -> any LiveTable)
+    }
+
+    private let origin: Origin
 
     package init(_ definition: TableDefinition, source: any Source) {
-        self.definition = definition
-        self.source = source
+        self.origin = .records(RecordTable(definition: definition, source: source))
+    }
+
+    /// A distributed map, whose cache may take the given number of bytes.
+    package init(map: @escaping @Sendable (_ bytesLimit: Int64) -> any LiveTable) { self.origin = .map(map) }
+
+    /// Whether the table has a memory limit of its own.
+    var hasOwnLimit: Bool {
+        if case .records(let table) = self.origin { table.definition.memoryBytes != nil } else { false }
     }
 
     /// Reads all tables to their ends; waits for the disk.
@@ -20,19 +31,28 @@ package struct TableSource: Sendable {
     /// - Throws: A source can't be read, or has what a table can't: the message says where.
     package static func read(_ tables: [Self], bytesLimit: Int64) throws(ConnectorError) -> [LookupTable] {
         var read: [LookupTable] = []
-        for table in tables { read.append(try table.read(bytesLimit: bytesLimit)) }
+        for table in tables {
+            switch table.origin {
+            case .records(let records): read.append(try records.read(bytesLimit: bytesLimit))
+            case .map(let open): read.append(LookupTable(open(bytesLimit)))
+            }
+        }
         return read
     }
 }
 
-extension TableSource {
+/// A table that is built once from the records of a source.
+private struct RecordTable: Sendable {
+    let definition: TableDefinition
+    let source: any Source
+
     private static let blockBytes = 256 << 10
     private static let lineBytesLimit = 16 << 20
 
     private var framing: Framing {
         switch self.definition.format {
         case .text, .json: .lines(lengthLimit: Self.lineBytesLimit)
-        case .csv, .bytes: .stream
+        case .csv, .bytes, .stored: .stream
         }
     }
 
