@@ -32,6 +32,7 @@ package final class ProgramSession: Sendable {
     }
 
     private let stateDirectory: String
+    private let nodeDirectory: String?
 
     /// Where other workers find this one.
     private let host: String
@@ -51,16 +52,19 @@ package final class ProgramSession: Sendable {
 
     /// - Parameters:
     ///   - stateDirectory: Where checkpoints lie.
+    ///   - nodeDirectory: The data of the node that this process works for.
     ///   - host: The address of this machine at which it takes connections of other workers.
     ///   - runtime: The connectors of this build.
     ///   - onEnd: Is called at once, with the reason, when the manager is gone: nobody wants what still runs.
     package init(
         stateDirectory: String,
+        nodeDirectory: String? = nil,
         host: String,
         runtime: RuntimeConfiguration,
         onEnd: @escaping @Sendable (String) -> Void
     ) {
         self.stateDirectory = stateDirectory
+        self.nodeDirectory = nodeDirectory
         self.host = host
         self.runtime = runtime
         self.onEnd = onEnd
@@ -127,6 +131,9 @@ package final class ProgramSession: Sendable {
         options.only = SubmittedJob(description.job, optionValues: description.optionValues)
         options.settings = description.settings
         options.streaming.stateDirectory = self.stateDirectory
+        options.jobData = StoreRelay.parentStore(nodeDirectory: self.nodeDirectory, parameters: [:])
+        // A node names the state directory after the job.
+        options.clusterJob = self.stateDirectory.split(separator: "/").last.flatMap { JobName.number(of: String($0)) }
         options.streaming.resumes = true
         if !description.savepoint.isEmpty { options.streaming.beginning = description.savepoint }
         options.streaming.agree = { self.agree($0, $1, $2) }

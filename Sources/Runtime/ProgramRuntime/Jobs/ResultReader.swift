@@ -107,7 +107,7 @@ final class ResultReader {
             pair[0] = key
             pair[1] = value
             return Value(.list, of: pair)
-        case .csv, .bytes:
+        case .csv, .bytes, .stored:
             return arena.makeText(.string, copying: line)
         }
     }

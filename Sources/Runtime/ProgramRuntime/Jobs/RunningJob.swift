@@ -58,6 +58,8 @@ final class RunningJob: Sendable {
 
     var state: JobState { self.job.snapshot().state }
 
+    var hasEnded: Bool { self.result.withLock { $0 != nil } }
+
     func cancel() { self.job.cancel() }
 
     /// Waits for the end.

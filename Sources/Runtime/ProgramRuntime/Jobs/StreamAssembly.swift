@@ -6,7 +6,7 @@ internal import WorkerService
 
 /// Makes what a stream is run with: the same in the process that manages it and in those that run some of its subtasks.
 struct StreamAssembly {
-    let connectors: any ConnectorResolver
+    let connectors: StoreConnectors
 
     /// Milliseconds by which the records of a topic's partition may be out of order where nobody says.
     private static let unboundedDisorder: Int64 = 2_000
@@ -61,6 +61,10 @@ struct StreamAssembly {
     func tables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource] {
         var tables: [TableSource] = []
         for call in calls {
+            guard call.name == TableDefinition.constructor else {
+                tables.append(self.connectors.table(for: call))
+                continue
+            }
             do {
                 let definition = try TableDefinition(call)
                 let source = try self.connectors.makeSource(definition.source.settings(overwriting: false))

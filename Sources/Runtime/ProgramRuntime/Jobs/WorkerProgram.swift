@@ -1,6 +1,7 @@
 package import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
+internal import DataService
 internal import Engine
 package import FluentSyntax
 internal import JobPlan
@@ -13,12 +14,20 @@ package import WorkerService
 ///
 /// It travels as source text and evaluated options; every worker checks and compiles it for itself.
 package struct WorkerProgram: Sendable {
-    private let connectors: any ConnectorResolver
+    private let connectors: StoreConnectors
     private let checking: any ConnectorChecking & Sendable
 
     /// `checking`: As the program was checked before it was run.
-    package init(connectors: any ConnectorResolver, checking: any ConnectorChecking & Sendable) {
-        self.connectors = connectors
+    ///
+    /// `nodeDirectory` or else `parameters` tell where the store of the process that started this one is.
+    package init(
+        connectors: any ConnectorResolver,
+        checking: any ConnectorChecking & Sendable,
+        nodeDirectory: String? = nil,
+        parameters: [String: String] = [:]
+    ) {
+        let log = StoreRelay.parentStore(nodeDirectory: nodeDirectory, parameters: parameters)
+        self.connectors = StoreConnectors(connectors, store: JobStore { log })
         self.checking = checking
     }
 

@@ -1,0 +1,44 @@
+internal import ClusterService
+internal import DataService
+internal import Environment
+internal import Platform
+internal import ProgramRuntime
+internal import Synchronization
+
+/// Lets the worker processes of a node read and write the cluster's store.
+final class WorkerStoreService: NodeService {
+    private let relay: StoreRelay
+    private let directory: String
+
+    /// The time of the next attempt to publish the address; nil once it is published.
+    private let retryAt = Mutex<Duration?>(nil)
+
+    private static let retryInterval = Duration.seconds(5)
+
+    init(node: ClusterNode, data: ClusterDataLog) throws {
+        self.relay = try StoreRelay(data)
+        self.directory = node.configuration.directory
+        self.publish()
+        node.post { $0.attach(self, observing: nil, receiving: nil) }
+    }
+
+    /// A node whose disk is full must still start, so a failure is retried later.
+    private func publish() {
+        guard (try? self.relay.publish(inNodeDirectory: self.directory)) == nil else {
+            return self.retryAt.withLock { $0 = nil }
+        }
+        self.retryAt.withLock { $0 = SystemMonotonicClock().now + Self.retryInterval }
+    }
+
+    func ticked(_ node: isolated ClusterNode) {
+        let isDue = self.retryAt.withLock { retryAt in
+            guard let due = retryAt, due <= SystemMonotonicClock().now else { return false }
+            retryAt = SystemMonotonicClock().now + Self.retryInterval
+            return true
+        }
+        // The event loop must not wait for the disk.
+        if isDue { try? DetachedThread.start(name: "weir-relay") { self.publish() } }
+    }
+
+    func stop() { self.relay.close() }
+}

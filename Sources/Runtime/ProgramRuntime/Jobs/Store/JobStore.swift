@@ -1,0 +1,144 @@
+internal import ConnectorKit
+package import DataService
+internal import Engine
+internal import Environment
+internal import FluentSyntax
+internal import Platform
+internal import Synchronization
+internal import WorkerService
+
+/// The transactional store as the jobs of one program, or of one worker process, use it.
+///
+/// Isolation: any thread.
+final class JobStore: Sendable {
+    private struct State {
+        var maps: [String: MapFollower] = [:]
+        var relay: StoreRelay?
+        var batchSinkCount = 0
+    }
+
+    private let open: @Sendable () throws -> any DataLog
+    private let state = Mutex(State())
+
+    /// `open` is called when a job first needs the store.
+    init(open: @escaping @Sendable () throws -> any DataLog) { self.open = open }
+
+    /// Returns a client whose requests are retried for the timeout of a map or a queue.
+    func client(
+        timeoutMilliseconds: Int64,
+        isCancelled: @escaping @Sendable () -> Bool = { false }
+    ) throws(StoreFailure) -> StoreClient {
+        do {
+            return StoreClient(try self.open(), timeoutMilliseconds: timeoutMilliseconds, isCancelled: isCancelled)
+        } catch {
+            throw StoreFailure("\(error)", isTransient: false)
+        }
+    }
+
+    /// Numbers the sinks of batch jobs, in the same way in every run of the program.
+    func nextBatchSinkNumber() -> Int {
+        self.state.withLock { state in
+            state.batchSinkCount += 1
+            return state.batchSinkCount
+        }
+    }
+
+    /// Returns the address at which child processes reach the store.
+    func relayAddress() throws -> ParentAddress {
+        try self.state.withLock { state in
+            let relay = try state.relay ?? StoreRelay(self.open())
+            state.relay = relay
+            return relay.address
+        }
+    }
+
+    /// Returns the cache of a map, which all jobs share.
+    func follower(of map: DataReference, limitBytes: Int64) -> MapFollower {
+        self.state.withLock { state in
+            let follower = state.maps[map.name] ?? MapFollower(map, limitBytes: limitBytes)
+            state.maps[map.name] = follower
+            return follower
+        }
+    }
+
+    /// Ends the threads that use the store, after the last job has ended.
+    func close() {
+        let state = self.state.withLock { exchange(&$0, with: State()) }
+        for follower in state.maps.values { follower.close() }
+        state.relay?.close()
+    }
+}
+
+/// Lets the worker processes that this process starts use its store.
+package final class StoreRelay: Sendable {
+    private let listener: ParentListener
+
+    /// The file in a node's directory that holds the address; only the node's user can read it.
+    private static let fileName = "store-relay"
+    private static let fileBytesLimit = 256
+
+    /// The parameter that holds the address for workers that do not belong to a node.
+    static let parameter = "weir.store-relay"
+
+    var address: ParentAddress { self.listener.address }
+
+    package init(_ log: any DataLog) throws {
+        let entropy = SystemEntropy()
+        self.listener = try ParentListener(token: JobToken(high: entropy.next(), low: entropy.next())) {
+            RelayedDataLog.serve($0, from: log, respond: $1)
+        }
+    }
+
+    /// Tells the workers of a node where the relay is.
+    package func publish(inNodeDirectory directory: String) throws {
+        try WholeFile.write(Array(self.address.text.utf8), to: "\(directory)/\(Self.fileName)")
+    }
+
+    package func close() { self.listener.close() }
+
+    /// Returns the store of the process that started this worker; it connects on the first request.
+    ///
+    /// The worker of a node ignores the parameters, because the submitter of the job has chosen them.
+    static func parentStore(nodeDirectory: String?, parameters: [String: String]) -> any DataLog {
+        let known = Mutex<ParentLink?>(nil)
+        return RelayedDataLog { request, receive in
+            let link = known.withLock { link in
+                link = link ?? Self.address(nodeDirectory, parameters).map { ParentLink($0) }
+                return link
+            }
+            guard let link else { return receive(nil) }
+            link.send(request, receive: receive)
+        }
+    }
+
+    private static func address(_ nodeDirectory: String?, _ parameters: [String: String]) -> ParentAddress? {
+        guard let nodeDirectory else { return parameters[Self.parameter].flatMap { ParentAddress($0) } }
+        let bytes = try? WholeFile.read("\(nodeDirectory)/\(Self.fileName)", byteLimit: Self.fileBytesLimit)
+        return bytes.flatMap { ParentAddress(String(decoding: $0, as: UTF8.self)) }
+    }
+}
+
+extension ConnectorError {
+    /// `attempt` is what failed, such as `write to map totals`.
+    init(_ failure: StoreFailure, _ attempt: String) {
+        let retry: Retry = failure.isTransient ? .after(.seconds(1)) : .never
+        self.init(.external, retry: retry, "can't \(attempt): \(failure.message)")
+    }
+
+    /// Runs requests to the store for a connector.
+    static func wrapping<Result>(
+        _ attempt: @autoclosure () -> String,
+        _ body: () throws(StoreFailure) -> Result
+    ) throws(ConnectorError) -> Result {
+        do throws(StoreFailure) { return try body() } catch { throw ConnectorError(error, attempt()) }
+    }
+}
+
+/// A flag that one thread raises and others read.
+final class StopFlag: Sendable {
+    private let value = Atomic(false)
+
+    var isRaised: Bool { self.value.load(ordering: .acquiring) }
+
+    func raise() { self.value.store(true, ordering: .releasing) }
+}

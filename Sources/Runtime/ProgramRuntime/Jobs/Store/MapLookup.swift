@@ -1,0 +1,100 @@
+internal import DataService
+internal import Engine
+internal import Environment
+internal import FluentSyntax
+internal import Platform
+internal import Synchronization
+
+/// The cache of one map, and the thread that applies the map's changes to it.
+///
+/// Isolation: any thread.
+final class MapFollower: Sendable {
+    let changes = ChangeCounter()
+    private let reference: DataReference
+    private let limitBytes: Int64
+    private let map = Mutex<FollowedMap?>(nil)
+    private let thread = Mutex<PinnedThreads?>(nil)
+    private let stop = StopFlag()
+    private let wakeup = Wakeup()
+
+    /// The pause between two requests for changes.
+    private static let pollMilliseconds: Int64 = 50
+
+    init(_ reference: DataReference, limitBytes: Int64) {
+        self.reference = reference
+        self.limitBytes = limitBytes
+    }
+
+    /// Returns the cache, and starts to follow the map on the first call.
+    func open(in store: JobStore) throws(StoreFailure) -> FollowedMap {
+        try self.map.withLock { known throws(StoreFailure) in
+            if let known { return known }
+            let client = try store.client(timeoutMilliseconds: self.reference.timeoutMilliseconds) { [stop] in
+                stop.isRaised
+            }
+            let map = FollowedMap(client, map: self.reference.name, limitBytes: Int(clamping: self.limitBytes)) {
+                [changes] in changes.increment()
+            }
+            do throws(EnvironmentError) { try self.startThread(following: map) } catch {
+                throw StoreFailure("\(error)", isTransient: true)
+            }
+            known = map
+            return map
+        }
+    }
+
+    private func startThread(following map: FollowedMap) throws(EnvironmentError) {
+        try self.thread.withLock { thread throws(EnvironmentError) in
+            thread = try PinnedThreads(count: 1, name: "weir-lookup", isPinned: false) { [stop, wakeup] _ in
+                while !stop.isRaised {
+                    wakeup.wait(milliseconds: Self.pollMilliseconds)
+                    // A failure empties the cache, so the next lookup asks the store and reports it.
+                    try? map.refresh()
+                }
+            }
+        }
+    }
+
+    func close() {
+        self.stop.raise()
+        self.wakeup.signal()
+        self.thread.withLock { $0.take()?.join() }
+    }
+}
+
+/// What `lookup` reads in one job: it sees all changes that committed before its first call.
+final class MapLookup: LiveTable {
+    private let store: JobStore
+    private let name: String
+
+    /// Nil if the value is not a strong map.
+    private let follower: MapFollower?
+    private let map = Mutex<FollowedMap?>(nil)
+    let changes: ChangeCounter
+
+    /// `call` is any distributed value that the job's functions refer to.
+    init(_ call: ConnectorCall, limitBytes: Int64, in store: JobStore) {
+        let isStrongMap = call.name == StoreConnector.map.rawValue && !call.isEventualMap
+        let reference = isStrongMap ? try? DataReference(.map, call) : nil
+        self.store = store
+        self.name = call.arguments.first?.optionText ?? ""
+        self.follower = reference.map { store.follower(of: $0, limitBytes: limitBytes) }
+        self.changes = self.follower?.changes ?? ChangeCounter()
+    }
+
+    func value(of key: [UInt8]) throws(EvaluationError.Code) -> [UInt8]? {
+        guard let follower else { throw .lookupFailed(message: StoreConnector.consistencyProblem("read with lookup")) }
+        do throws(StoreFailure) {
+            let map = try self.map.withLock { known throws(StoreFailure) in
+                if let known { return known }
+                let map = try follower.open(in: self.store)
+                try map.refresh()
+                known = map
+                return map
+            }
+            return try map.value(of: key)
+        } catch {
+            throw .lookupFailed(message: "can't look up a key in map \(self.name): \(error.message)")
+        }
+    }
+}

@@ -1,0 +1,159 @@
+internal import ConnectorKit
+internal import DataCore
+internal import DataService
+internal import Engine
+internal import FluentSyntax
+internal import JobPlan
+internal import Synchronization
+internal import WorkerService
+
+/// Adds maps, queues and actor types to the connectors of the binary.
+///
+/// The jobs service sees them as ordinary connectors, so it does not depend on the store or on actors.
+struct StoreConnectors: ConnectorResolver {
+    let base: any ConnectorResolver
+    let store: JobStore
+
+    /// The following properties matter only in the process that coordinates a job.
+    var actors: SinkActors?
+    var spill: (any SpillStore)?
+
+    /// Whether streams take checkpoints.
+    var hasCheckpoints = false
+
+    /// The job of a cluster that evaluates the program, if another run may repeat its batch jobs.
+    var repeatedJob: (job: UInt64, epoch: UInt64)?
+
+    init(_ base: any ConnectorResolver, store: JobStore) {
+        self.base = base
+        self.store = store
+    }
+
+    /// The name in the settings of `(changes MAP)`, which no connector of another package can have.
+    fileprivate static let changesName = "(changes)"
+
+    func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
+        let origin: StoreSource.Origin
+        switch call.name {
+        case StoreConnector.map.rawValue: throw call.error("a stream reads a map with (changes MAP)")
+        case StoreConnector.queue.rawValue:
+            guard call.boolean("failures") != true else {
+                throw call.error("failed items arrive out of order, so a stream can't read them; use dequeue!")
+            }
+            origin = .queue
+        case Self.changesName:
+            if let problem = call.text("problem") { throw ConnectorError(.user, retry: .never, problem) }
+            origin = .changes(limitBytes: Int(call.integer("retain") ?? StoreConnector.retainedBytesDefault))
+        default: return try self.base.makeSource(call)
+        }
+        return StoreSource(origin, call, in: self.store, hasCheckpoints: self.hasCheckpoints)
+    }
+
+    func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
+        guard let target = try self.target(of: call) else { return try self.base.makeSink(call) }
+        let name = "sink \(self.store.nextBatchSinkNumber()) \(target.summary)"
+        // The journal of a job is removed when the job ends.
+        let marker = self.repeatedJob.flatMap { run in
+            DataKey(ProgramJournal.space(of: run.job), name.utf8).map { (key: $0, epoch: run.epoch) }
+        }
+        return StoreBatchSink(target, sharedMarker: marker, spill: self.spill)
+    }
+
+    func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
+        guard let target = try self.target(of: call) else { return try self.base.makeStreamSink(call) }
+        return StoreStreamSink(target: target)
+    }
+
+    private func target(of call: ConnectorSettings) throws(ConnectorError) -> SinkTarget? {
+        let kind: SinkTarget.Kind
+        switch call.name {
+        case StoreConnector.map.rawValue:
+            guard call.text("consistency") ?? "strong" == "strong" else {
+                throw ConnectorError(.user, retry: .never, StoreConnector.consistencyProblem("a sink"))
+            }
+            kind = .map
+        case StoreConnector.queue.rawValue: kind = .queue(isOfFailures: call.boolean("failures") == true)
+        case StoreConnector.actorType.rawValue: kind = .actors(self.actors)
+        case Self.changesName:
+            throw ConnectorError(.user, retry: .never, "changes is a source; write to the map itself")
+        default: return nil
+        }
+        return SinkTarget(kind, call, in: self.store)
+    }
+
+    /// Returns the table that stands for a distributed value in a job's functions.
+    func table(for call: ConnectorCall) -> TableSource {
+        TableSource { [store] limitBytes in MapLookup(call, limitBytes: limitBytes, in: store) }
+    }
+}
+
+extension ConnectorSettings {
+    /// The name of a map, a queue or an actor type.
+    var storeName: String { self.texts.first ?? "" }
+
+    /// The `:timeout` of a map or a queue.
+    var storeTimeoutMilliseconds: Int64 {
+        let span: Constant? =
+            self.integer("timeout").map { .integer($0) } ?? self.text("timeout").map { .string(Array($0.utf8)) }
+        return span.flatMap { TimeSpan.milliseconds(of: $0) } ?? DataForm.timeoutMilliseconds
+    }
+}
+
+extension ConnectorCall {
+    /// The settings of `(changes MAP)`, which include those of the map; nil for any other call.
+    var changesSettings: ConnectorSettings? {
+        guard self.name == StoreConnector.changes.rawValue, case .connector(let map)? = self.arguments.first else {
+            return nil
+        }
+        let settings = map.settings(overwriting: false)
+        var options = settings.options
+        if let size = self.options.first(where: { $0.name == "retain" })?.value {
+            let bytes = StoreConnector.retainedBytes(of: size)
+            options[bytes == nil ? "problem" : "retain"] =
+                bytes.map { .integer($0) } ?? .string(StoreConnector.retainProblem)
+        }
+        if map.isEventualMap { options["problem"] = .string(StoreConnector.consistencyProblem("a source")) }
+        if map.name != StoreConnector.map.rawValue {
+            options["problem"] = .string("changes needs a distributed map, found \(map.name)")
+        }
+        return ConnectorSettings(name: StoreConnectors.changesName, arguments: settings.arguments, options: options)
+    }
+}
+
+extension JobStore {
+    /// The store of a program: that of the cluster it has joined or runs on, or its own.
+    convenience init(_ storage: ProgramStorage, _ membership: ProgramMembership, _ options: RunOptions) {
+        self.init { try membership.data ?? options.jobData ?? storage.open(joined: nil).log }
+    }
+}
+
+extension ProgramContext {
+    /// The connectors of the binary, and those of the program's store.
+    var connectors: StoreConnectors {
+        var connectors = StoreConnectors(self.catalog, store: self.jobStore)
+        connectors.actors = SinkActors(
+            self.actors,
+            definedIn: self.program,
+            isAlone: self.hasOwnData && self.options.jobData == nil
+        )
+        connectors.spill = self.makeSpillStore()
+        connectors.hasCheckpoints = self.options.streaming.stateDirectory != nil
+        guard !self.program.hasEventHandlers else { return connectors }
+        if case .cluster(let cluster) = self.options.actors {
+            connectors.repeatedJob = (cluster.job, cluster.epoch)
+        } else {
+            connectors.repeatedJob = self.options.clusterJob.map { ($0, 0) }
+        }
+        return connectors
+    }
+
+    /// The parameters of worker processes, which tell those that this process starts where its store is.
+    func workerParameters(at range: SourceRange) throws(EvaluationError) -> [String: String] {
+        var parameters = self.options.parameters
+        guard self.options.cluster == nil, self.keepsData else { return parameters }
+        do { parameters[StoreRelay.parameter] = try self.jobStore.relayAddress().text } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: range)
+        }
+        return parameters
+    }
+}

@@ -1,0 +1,125 @@
+internal import ConnectorKit
+internal import DataService
+internal import Environment
+internal import Platform
+internal import Synchronization
+
+/// A queue, or the changes of a map, as the source of a stream.
+///
+/// It has one split, whose name includes the stream's registration in the store. Checkpoints and worker processes
+/// thus learn the registration together with the position.
+final class StoreSource: RetainingSource {
+    enum Origin: Sendable {
+        case queue
+        case changes(limitBytes: Int)
+    }
+
+    private let origin: Origin
+    private let name: String
+    private let timeoutMilliseconds: Int64
+    private let store: JobStore
+    private let hasCheckpoints: Bool
+    private let splitName = Mutex<String?>(nil)
+
+    /// Ends the name of a split whose records are acknowledged as soon as they are read.
+    private static let uncheckpointedSuffix = "!"
+
+    /// Items and changes are numbered from 1.
+    private static let firstPosition: Int64 = 1
+
+    init(_ origin: Origin, _ call: ConnectorSettings, in store: JobStore, hasCheckpoints: Bool) {
+        self.origin = origin
+        self.name = call.storeName
+        self.timeoutMilliseconds = call.storeTimeoutMilliseconds
+        self.store = store
+        self.hasCheckpoints = hasCheckpoints
+    }
+
+    var summary: String {
+        if case .queue = self.origin { "queue \(self.name)" } else { "changes of map \(self.name)" }
+    }
+
+    private var splitPrefix: String { "\(self.summary)#" }
+    var discoveryMilliseconds: Int64 { .max }
+
+    func title(ofSplit name: String) -> String { name.hasPrefix(self.splitPrefix) ? self.summary : name }
+
+    func recall(_ splits: [StreamSplit]) {
+        let known = splits.first { self.identity(in: $0.name) != nil }
+        self.splitName.withLock { $0 = known?.name }
+    }
+
+    func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
+        let identity = try self.reading { () throws(StoreFailure) in try self.register() }
+        let numbers = identity.map { String($0, radix: 16) }.joined(separator: "-")
+        let name = self.splitPrefix + numbers + (self.hasCheckpoints ? "" : Self.uncheckpointedSuffix)
+        self.splitName.withLock { $0 = name }
+        return try self.discoverLaterSplits()
+    }
+
+    func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] {
+        self.splitName.withLock { $0 }.map { [StreamSplit(name: $0, position: Self.firstPosition)] } ?? []
+    }
+
+    private func register() throws(StoreFailure) -> [UInt64] {
+        let (client, id) = (
+            try self.store.client(timeoutMilliseconds: self.timeoutMilliseconds), SystemEntropy().next()
+        )
+        if case .changes(let limitBytes) = self.origin {
+            return try MapCursor(client, map: self.name, id: id, limitBytes: limitBytes).identity
+        }
+        try QueueCursor(client, queue: self.name, identity: [id])?.register()
+        return [id]
+    }
+
+    private func identity(in split: String) -> [UInt64]? {
+        guard split.hasPrefix(self.splitPrefix) else { return nil }
+        let rest = split.dropFirst(self.splitPrefix.count).dropLast(split.hasSuffix(Self.uncheckpointedSuffix) ? 1 : 0)
+        let parts = rest.split(separator: "-")
+        let numbers = parts.compactMap { UInt64($0, radix: 16) }
+        return numbers.count == parts.count ? numbers : nil
+    }
+
+    /// Returns the cursor of a split, and whether checkpoints cover its records.
+    func cursor(
+        of split: String,
+        isCancelled: @escaping @Sendable () -> Bool = { false }
+    ) throws(StoreFailure) -> (cursor: any StoreCursor, hasCheckpoints: Bool) {
+        let client = try self.store.client(timeoutMilliseconds: self.timeoutMilliseconds, isCancelled: isCancelled)
+        let identity = self.identity(in: split) ?? []
+        let cursor: (any StoreCursor)? =
+            switch self.origin {
+            case .queue: QueueCursor(client, queue: self.name, identity: identity)
+            case .changes: MapCursor(client, identity: identity)
+            }
+        guard let cursor else { throw StoreFailure("it has no split \(split)", isTransient: false) }
+        return (cursor, !split.hasSuffix(Self.uncheckpointedSuffix))
+    }
+
+    /// Runs requests to the store, and names the source in their errors.
+    func reading<Result>(_ body: () throws(StoreFailure) -> Result) throws(ConnectorError) -> Result {
+        try ConnectorError.wrapping("read \(self.summary)", body)
+    }
+
+    func acknowledge(_ positions: [StreamSplit]) throws(ConnectorError) {
+        try self.reading { () throws(StoreFailure) in
+            for split in positions {
+                try self.cursor(of: split.name).cursor.acknowledge(through: UInt64(clamping: split.position - 1))
+            }
+        }
+    }
+
+    func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
+        StoreReader(self, wake: wake)
+    }
+
+    private var endless: ConnectorError {
+        ConnectorError(.user, retry: .never, "can't read \(self.summary) to its end: only a stream can read it")
+    }
+
+    func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] { throw self.endless }
+
+    func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        throw self.endless
+    }
+}
