@@ -35,6 +35,7 @@ package final class HostedServices: Sendable {
     private static let entries: [Entry] = [
         Entry(kind: .raftKV) { _, _ in nil },
         Entry(kind: .data) { host, _ in host.data },
+        Entry(kind: nil) { host, _ in try WorkerStoreService(node: host.node, data: host.data) },
         Entry(kind: nil) { host, _ in try host.startActors() },
         Entry(kind: .jobs) { host, id in try host.startJobs(as: id) },
     ]

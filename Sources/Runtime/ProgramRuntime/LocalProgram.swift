@@ -35,14 +35,16 @@ package final class LocalProgram: RunnableProgram {
     package func run() -> RunOutcome {
         let outcome = self.evaluate(runs: true)
         defer {
+            self.context.jobStore.close()
             self.context.data.close()
             self.context.membership.end()
         }
         let hasFailed = if case .finished = outcome { false } else { true }
         // What it sent before it failed was sent; its own failure says more than another one.
         if hasFailed { try? self.context.flushData() }
-        self.context.actors.finish(self.context, hasFailed: hasFailed)
+        // Jobs may send messages to actors until they end.
         let failed = self.context.waitForAll()
+        self.context.actors.finish(self.context, hasFailed: hasFailed)
         // A stream that took its last checkpoint when it was stopped has lost nothing: it has finished.
         if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }
         guard case .finished = outcome, let failed else { return outcome }

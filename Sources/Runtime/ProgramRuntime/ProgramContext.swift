@@ -17,13 +17,14 @@ internal import WorkerService
 
 /// What all parts of a running program share.
 final class ProgramContext: Sendable {
-    private let program: Program
+    let program: Program
     let options: RunOptions
-    let connectors: any ConnectorResolver
+    let catalog: any ConnectorResolver
     let observer: any RunObserver
     let membership: ProgramMembership
     let data: ProgramStorage
     let actors: ProgramActors
+    let jobStore: JobStore
 
     /// The same for all jobs of the program, wherever they run.
     let timeZones: TimeZones
@@ -41,10 +42,11 @@ final class ProgramContext: Sendable {
     ) {
         self.program = program
         self.options = options
-        self.connectors = connectors
+        self.catalog = connectors
         self.observer = observer
         self.membership = ProgramMembership(options.access)
         self.data = ProgramStorage(options) { observer.log(.warning, $0) }
+        self.jobStore = JobStore(self.data, self.membership, options)
         self.actors = ProgramActors(sourceName: program.source.name)
         self.timeZones = ProgramTimeZones.load(for: program, parameters: options.parameters)
     }
@@ -70,6 +72,8 @@ final class ProgramContext: Sendable {
     }
 
     var hasSubmitted: Bool { self.jobs.withLock { !$0.isEmpty } }
+
+    var hasRunningJobs: Bool { self.jobs.withLock { $0 }.contains { !$0.hasEnded } }
 
     var wasCancelled: Bool { self.isCancelled.load(ordering: .acquiring) || !self.options.isWanted() }
 
@@ -303,7 +307,7 @@ final class ProgramContext: Sendable {
                 "job \(definition.name) can't be sent to worker processes: \(error); run it without --processes"
             throw EvaluationError(.host(message: message), at: range)
         }
-        description.parameters = self.options.parameters
+        description.parameters = try self.workerParameters(at: range)
         description.timeZones = self.timeZones.data
         description.parallelism = self.threadCount
         description.memoryBytes = memoryBytes
@@ -394,6 +398,7 @@ extension JobSubmission {
 extension ConnectorCall {
     /// What the connector gets.
     package func settings(overwriting: Bool) -> ConnectorSettings {
+        if let settings = self.changesSettings { return settings }
         var options: [String: SettingValue] = [:]
         for option in self.options {
             guard option.name == "format", case .connector(let format) = option.value else {

@@ -208,7 +208,8 @@ struct ProgramEvaluation: ~Copyable {
         while !self.context.wasCancelled {
             // Asked first: what actors did last is among the events then.
             let isOver =
-                self.machine.host.cluster.forms.hooks.isEmpty && self.context.actors.leaveDataAlone(self.context)
+                self.machine.host.cluster.forms.hooks.isEmpty && !self.context.hasRunningJobs
+                && self.context.actors.leaveDataAlone(self.context)
             self.machine.host.cluster.lookAtNodes()
             guard try !self.answerEvents() else { continue }
             try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }

@@ -43,6 +43,10 @@ package struct RunOptions: Sendable {
     /// The exact data of that cluster; nil: the program has its own.
     package var data: (any DataLog)?
 
+    /// The store that jobs use in a worker process of a node, and the job of the cluster that the worker belongs to.
+    package var jobData: (any DataLog)?
+    package var clusterJob: UInt64?
+
     /// Whether that cluster runs the program's jobs, not this process.
     package var submitsJobs = false
 

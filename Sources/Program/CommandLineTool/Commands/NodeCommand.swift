@@ -159,7 +159,7 @@ struct NodeCommand: ToolCommand {
     ///
     /// The variables and the memory of its processes lie in /proc.
     private var guardedPaths: [String] {
-        let state = ["credentials", "groups", "metadata", "streams", "identity.json", "lock"].map {
+        let state = ["credentials", "groups", "metadata", "streams", "identity.json", "lock", "store-relay"].map {
             "\(self.data)/\($0)"
         }
         return state + [self.httpKey, self.httpTokens, self.config].compactMap(\.self) + ["/proc"]

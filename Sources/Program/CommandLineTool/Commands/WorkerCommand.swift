@@ -85,7 +85,9 @@ struct WorkerCommand: ToolCommand {
                 if let outputs { description.outputDirectory = outputs }
                 return try WorkerProgram(
                     connectors: ConnectorCatalog(defaults: ConnectorDefaults.values(description.parameters)),
-                    checking: ConnectorCheck(ConnectorCatalog.standard.declarations)
+                    checking: ConnectorCheck(ConnectorCatalog.standard.declarations),
+                    nodeDirectory: self.credentials,
+                    parameters: description.parameters
                 ).prepare(description)
             }
             console.note("worker \(self.place): \(end)")
@@ -107,7 +109,12 @@ extension WorkerCommand {
     ) -> CommandStatus {
         // Nobody reads the standard output of a worker: what streams print there is found in the log of the node.
         ProcessRank.sendOutputToErrors()
-        let session = ProgramSession(stateDirectory: state, host: self.listen, runtime: NodeCommand.runtime) { reason in
+        let session = ProgramSession(
+            stateDirectory: state,
+            nodeDirectory: self.credentials,
+            host: self.listen,
+            runtime: NodeCommand.runtime
+        ) { reason in
             console.note("a worker ends: \(reason)")
             ProcessRank.endNow(code: 0)
         }
