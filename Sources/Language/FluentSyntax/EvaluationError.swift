@@ -31,6 +31,8 @@ package struct EvaluationError: Error, Hashable, Sendable {
         case host(message: String)
         /// A call to a service, or to another system, failed.
         case call(CallFailure)
+        /// A job could not read a map, which is no fault of the record.
+        case lookupFailed(message: String)
     }
 
     package let code: Code
@@ -81,13 +83,14 @@ extension EvaluationError.Code {
         case .cancelled: "cancelled"
         case .host: "host"
         case .call(let failure): failure.kind.rawValue
+        case .lookupFailed: "lookup-failed"
         }
     }
 
     /// Whether it is the program that is wrong, whatever the values are.
     package var isProgramFault: Bool {
         switch self {
-        case .undefined, .unsetParameter: true
+        case .undefined, .unsetParameter, .lookupFailed: true
         default: false
         }
     }
@@ -142,7 +145,7 @@ extension EvaluationError.Code {
             "the parameter \(name) isn't set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
         case .cancelled:
             "\(what) wasn't finished: the job was cancelled"
-        case .host(let message):
+        case .host(let message), .lookupFailed(let message):
             message
         case .call(let failure):
             failure.message

@@ -36,6 +36,7 @@ package final class LocalProgram: RunnableProgram {
         let outcome = self.evaluate(runs: true)
         defer {
             self.context.services.close()
+            self.context.jobStore.close()
             self.context.data.close()
             self.context.membership.end()
         }

@@ -50,6 +50,10 @@ package struct RunOptions: Sendable {
     /// Whether a service without `:tls` may listen beyond the loopback interface, if the program has no node.
     package var allowsInsecureServices = false
 
+    /// The store that jobs use in a worker process of a node, and the job of the cluster that the worker belongs to.
+    package var jobData: (any DataLog)?
+    package var clusterJob: UInt64?
+
     /// Whether that cluster runs the program's jobs, not this process.
     package var submitsJobs = false
 

@@ -14,16 +14,16 @@ extension Program {
     }
 
     /// Whether it has actors or exact data, which `--state` keeps.
-    package var keepsData: Bool { self.usesStore(ignoring: []) }
+    package var keepsData: Bool { self.usesStore(includingServices: true) }
 
     /// Whether it has actors or data of its own; services alone keep only their code in the store.
-    package var hasStoredValues: Bool { self.usesStore(ignoring: .defines) }
+    package var hasStoredValues: Bool { self.usesStore(includingServices: false) }
 
-    private func usesStore(ignoring ignored: BuiltinDefinition.Effects) -> Bool {
+    private func usesStore(includingServices: Bool) -> Bool {
         self.forms.contains { form in
             form.containsAny { expression in
                 switch expression.kind {
-                case .builtin(let builtin, _): builtin.effects.contains(.persists) && builtin.effects.isDisjoint(with: ignored)
+                case .builtin(let builtin, _): builtin.effects.contains(.persists) && (includingServices || builtin.handler != .services)
                 case .connector(let name, _, _): DataForm(rawValue: name) != nil
                 default: false
                 }
