@@ -12,7 +12,52 @@ extension ActorHost {
         guard let reference = self.dataReference(arguments[0]) else {
             throw EvaluationError(builtin.mismatch(found: arguments[0]), at: range)
         }
-        return try self.work?.perform(builtin, arguments, on: reference, at: range, in: &arena) ?? .nil
+        guard let collection = reference.eventual else {
+            return try self.work?.perform(builtin, arguments, on: reference, at: range, in: &arena) ?? .nil
+        }
+        return try self.performDeferred(builtin, arguments, on: collection, at: range, in: &arena)
+    }
+
+    /// Reads eventually consistent data, or adds a write that is applied after the turn has committed.
+    private mutating func performDeferred(
+        _ builtin: Builtin,
+        _ arguments: [Value],
+        on collection: EventualCollection,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value {
+        guard var work = self.work.take() else { return .nil }
+        defer { self.work = work }
+        guard !work.isInNestedTransaction else {
+            throw EvaluationError(EventualCalls.needsStrong(builtin.name), at: range)
+        }
+        let handle = try Self.open(collection, in: work.source, at: range)
+        let count = work.changes.eventual.count
+        var calls = EventualCalls()
+        calls.deferred = exchange(&work.changes.eventual, with: [])
+        defer { work.changes.eventual = calls.deferred ?? [] }
+        let value = try unsafe arguments.withUnsafeBufferPointer { arguments throws(EvaluationError) in
+            try unsafe calls.perform(builtin, arguments, on: handle, at: range, in: &arena)
+        }
+        guard calls.deferred?.count != count, let write = calls.deferred?.last else { return value }
+        do throws(EvaluationError.Code) {
+            if case .put(let bytes, _) = write.change { try work.count(bytes.count) } else { try work.count(0) }
+        } catch {
+            calls.deferred?.removeLast()
+            throw EvaluationError(error, at: range)
+        }
+        return value
+    }
+
+    static func open(
+        _ collection: EventualCollection,
+        in source: (any DataSource)?,
+        at range: SourceRange
+    ) throws(EvaluationError) -> EventualHandle {
+        guard let store = source?.eventual else {
+            throw EvaluationError(EventualCalls.notSimulated, at: range)
+        }
+        do { return try EventualHandle(collection, in: store) } catch { throw EvaluationError(error, at: range) }
     }
 
     private func checkMayUseData(_ builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
@@ -23,7 +68,7 @@ extension ActorHost {
     }
 
     /// Those of the program come first, then those that this message has named.
-    private func dataReference(_ value: Value) -> DataReference? {
+    func dataReference(_ value: Value) -> DataReference? {
         guard value.dataForm != nil else { return nil }
         let known = self.actors.program.references
         let place = Int(value.bits)
@@ -62,6 +107,9 @@ extension ActorHost {
         try self.checkMayUseData(builtin, at: range)
         guard builtin != .updateEntry || limit.dataForm == .map else {
             throw EvaluationError(builtin.mismatch(found: limit), at: range)
+        }
+        guard self.dataReference(limit)?.isEventual != true else {
+            throw EvaluationError(EventualCalls.needsStrong(builtin.name), at: range)
         }
         self.work?.begin()
     }

@@ -51,6 +51,9 @@ package struct DataItem: Hashable, Sendable {
 ///
 /// Whoever commits checks what was read.
 package protocol DataSource: Sendable {
+    /// The eventually consistent data of the same node; nil if there is none, as in a simulation.
+    var eventual: (any EventualStore)? { get }
+
     func row(at place: DataPlace) throws(EvaluationError.Code) -> DataRow?
 
     /// The first item behind a number that nobody holds.
@@ -62,4 +65,8 @@ package protocol DataSource: Sendable {
         attempt: UInt16,
         of queue: DataPlace
     ) throws(EvaluationError.Code) -> Bool
+}
+
+extension DataSource {
+    package var eventual: (any EventualStore)? { nil }
 }

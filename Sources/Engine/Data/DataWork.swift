@@ -47,6 +47,7 @@ package struct DataWork: Sendable {
         var places: [DataPlace] = []
         var rows: [DataPlace: Change] = [:]
         var queues: [DataPlace: QueueChanges] = [:]
+        var eventual: [EventualWrite] = []
         var count = 0
         var byteCount = 0
     }
@@ -65,6 +66,12 @@ package struct DataWork: Sendable {
     package init(reading source: any DataSource) { self.source = source }
 
     package var isEmpty: Bool { self.reads.isEmpty && self.changes.places.isEmpty }
+
+    /// The writes to eventually consistent data, which the caller applies after the commit.
+    package var eventualWrites: [EventualWrite] { self.changes.eventual }
+
+    /// Whether the function that is running has opened a transaction of its own.
+    var isInNestedTransaction: Bool { self.earlier.count > 1 }
 
     /// Whether another function may find room enough in a transaction.
     package var hasRoom: Bool {

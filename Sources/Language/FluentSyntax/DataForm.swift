@@ -1,8 +1,10 @@
-/// The constructors of exact data: what they name is the same for all programs of a cluster.
+/// The constructors of distributed data, whose names are shared by all programs of a cluster.
 package enum DataForm: String, CaseIterable, Sendable {
     case map = "distributed-map"
     case queue = "distributed-queue"
     case lock = "distributed-lock"
+    case counter = "distributed-counter"
+    case set = "distributed-set"
 
     /// Bytes of a name.
     package static let nameBytesLimit = 100
@@ -13,11 +15,13 @@ package enum DataForm: String, CaseIterable, Sendable {
     /// How often an item is given out, where nobody says.
     package static let attempts: Int64 = 5
 
+    /// The highest `:replication`, which is the number of nodes that a cluster may have.
+    package static let replicationLimit = 4_096
+
     /// What is wrong with a part of a call, and what to do.
     package struct Problem: Error {
         package let message: String
         package let help: String
-        var isOfLaterBuild = false
     }
 
     /// What messages call its values.
@@ -26,6 +30,8 @@ package enum DataForm: String, CaseIterable, Sendable {
         case .map: TypeName.distributedMap
         case .queue: TypeName.distributedQueue
         case .lock: TypeName.distributedLock
+        case .counter: TypeName.distributedCounter
+        case .set: TypeName.distributedSet
         }
     }
 
@@ -34,6 +40,7 @@ package enum DataForm: String, CaseIterable, Sendable {
         case .map: "(distributed-map \"name\" :consistency 'strong :timeout 5000)"
         case .queue: "(distributed-queue \"name\" :ordering 'fifo :durability 'persistent :attempts 5)"
         case .lock: "(distributed-lock \"name\" :lease 30000)"
+        case .counter, .set: "(\(self.rawValue) \"name\" :replication 3)"
         }
     }
 
@@ -42,6 +49,7 @@ package enum DataForm: String, CaseIterable, Sendable {
         case .map: ["consistency", "replication", "timeout"]
         case .queue: ["ordering", "durability", "attempts", "failures", "timeout"]
         case .lock: ["lease", "timeout"]
+        case .counter, .set: ["replication"]
         }
     }
 
@@ -61,12 +69,18 @@ package enum DataForm: String, CaseIterable, Sendable {
     /// - Returns: Nil where the option may have this value.
     package func problem(withOption name: String, _ value: Constant) -> Problem? {
         switch name {
-        case "consistency": self.problem(withConsistency: value)
+        case "consistency":
+            ["strong", "eventual"].contains(value.optionText)
+                ? nil : self.refusing("the option :consistency needs 'strong or 'eventual")
         case "replication":
-            self.refusing(
-                ":replication is for maps that are eventually consistent, which this build doesn't have",
-                help: "leave it out: all nodes that vote keep the others"
-            )
+            if case .integer(1...Int64(Self.replicationLimit)) = value {
+                nil
+            } else {
+                self.refusing(
+                    "the option :replication needs a number from 1 to \(Self.replicationLimit)",
+                    help: "leave it out to store every key on all nodes"
+                )
+            }
         case "ordering": value.optionText == "fifo" ? nil : self.refusing("the option :ordering needs 'fifo")
         case "durability":
             value.optionText == "persistent" ? nil : self.refusing("the option :durability needs 'persistent")
@@ -79,20 +93,32 @@ package enum DataForm: String, CaseIterable, Sendable {
         }
     }
 
-    private func problem(withConsistency value: Constant) -> Problem? {
-        switch value.optionText {
-        case "strong": nil
-        case "eventual":
-            Problem(
-                message: "maps that are eventually consistent are not available in this build",
-                help: "write :consistency 'strong, and leave :replication out",
-                isOfLaterBuild: true
-            )
-        default: self.refusing("the option :consistency needs 'strong")
-        }
-    }
+    /// The problem of a strong map that has the option `:replication`.
+    package static let replicatedStrongMap = Problem(
+        message: "the option :replication is for eventually consistent maps",
+        help: "add :consistency 'eventual, or leave it out: every voting node stores a strong map"
+    )
 
     private func refusing(_ message: String, help: String? = nil) -> Problem {
         Problem(message: message, help: help ?? "write \(self.usage)")
+    }
+}
+
+extension Expression {
+    /// Whether it is a counter, a set, or a map whose consistency is not known to be strong.
+    package var mayBeEventual: Bool {
+        guard case .connector(let name, _, let options) = self.kind else { return false }
+        return switch DataForm(rawValue: name) {
+        case .counter, .set: true
+        case .map: options.contains { $0.name == "consistency" && $0.value.constant?.optionText != "strong" }
+        case .queue, .lock, nil: false
+        }
+    }
+}
+
+extension Builtin {
+    /// Whether it is a builtin of the store that also works on eventually consistent data.
+    var acceptsEventual: Bool {
+        self.dataForm == .counter || self.dataForm == .set || self == .putEntry || self == .removeEntry
     }
 }

@@ -104,3 +104,45 @@ extension TransientHost {
         }
     }
 }
+
+/// Eventually consistent data in a transient actor: a call takes effect at once, and the clause is not suspended.
+extension TransientHost {
+    /// Returns nil if the call is not one on an eventually consistent collection.
+    @inline(__always)
+    mutating func performEventual(
+        _ builtin: Builtin,
+        _ arguments: UnsafeBufferPointer<Value>,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> Value? {
+        switch builtin {
+        case .get, .contains, .keys, .scanMap, .putEntry, .removeEntry, .exchangeEntry, .incrementCounter,
+            .decrementCounter, .counterValue, .addMember, .members:
+            break
+        default: return nil
+        }
+        let first = unsafe arguments[0]
+        let known = first.bits < self.eventualHandles.count ? self.eventualHandles[Int(first.bits)] : nil
+        guard first.count > 0, let handle = known == nil ? try self.openEventual(first, at: range) : known else {
+            return nil
+        }
+        guard self.transaction.depth == 0 else {
+            throw EvaluationError(EventualCalls.needsStrong(builtin.name), at: range)
+        }
+        self.eventual.isTentative = self.world.isBrief
+        return try unsafe self.eventual.perform(builtin, arguments, on: handle, at: range, in: &arena)
+    }
+
+    @inline(never)
+    private mutating func openEventual(_ value: Value, at range: SourceRange) throws(EvaluationError) -> EventualHandle?
+    {
+        guard let collection = self.base.dataReference(value)?.eventual else { return nil }
+        let handle = try ActorHost.open(collection, in: self.source, at: range)
+        // A handle that a clause has created means something else in the next clause.
+        let count = self.base.actors.program.references.count
+        guard value.bits < count else { return handle }
+        if self.eventualHandles.isEmpty { self.eventualHandles = Array(repeating: nil, count: count) }
+        self.eventualHandles[Int(value.bits)] = handle
+        return handle
+    }
+}

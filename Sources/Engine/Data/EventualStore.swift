@@ -1,0 +1,156 @@
+package import FluentSyntax
+
+/// The name and kind of an eventually consistent map, counter or set.
+package struct EventualCollection: Hashable, Sendable {
+    /// The raw values are stored on disk.
+    package enum Kind: UInt8, Sendable {
+        case map
+        case counter
+        case set
+    }
+
+    package static let nameBytesLimit = DataForm.nameBytesLimit
+    package static let replicationLimit = DataForm.replicationLimit
+
+    package let kind: Kind
+    package let name: String
+
+    /// The number of nodes that store each key; 0 if the program does not specify it.
+    package let replication: Int
+
+    package init(_ kind: Kind, _ name: String, replication: Int = 0) {
+        (self.kind, self.name, self.replication) = (kind, name, replication)
+    }
+}
+
+/// The value of a key of an eventually consistent collection.
+package enum EventualValue: Hashable, Sendable {
+    /// Bytes of ``ValueCodec``.
+    case bytes([UInt8])
+    case count(Int128)
+
+    /// The bytes of ``ValueCodec`` for this value.
+    package var encoded: [UInt8] {
+        switch self {
+        case .bytes(let bytes): return bytes
+        case .count(let count):
+            guard let small = Int64(exactly: count) else { return [ValueCodec.Mark.longInteger] + String(count).utf8 }
+            return [ValueCodec.Mark.integer] + (0..<8).map { UInt8(truncatingIfNeeded: small >> (8 * $0)) }
+        }
+    }
+
+    @inline(__always)
+    func decoded(in arena: inout Arena) throws(EvaluationError.Code) -> Value {
+        if case .count(let count) = self, let small = Int64(exactly: count) { return Value(small) }
+        return try ValueCodec.value(of: self.encoded, in: &arena)
+    }
+}
+
+/// A write to one key.
+package enum EventualChange: Hashable, Sendable {
+    /// `milliseconds` is the time to live, or nil if the entry does not expire.
+    case put([UInt8], milliseconds: Int64?)
+    case increment(Int128)
+    case remove
+
+    /// Refuses a put on a counter, and an increment of a value.
+    package func check(against value: EventualValue?) throws(EvaluationError.Code) {
+        switch (self, value) {
+        case (.put, .count?):
+            throw .invalidArgument(
+                operation: Builtin.putEntry.name,
+                reason: "this key holds a counter; use increment! or decrement!, or remove! the key first"
+            )
+        case (.increment, .bytes?):
+            throw .invalidArgument(
+                operation: Builtin.incrementCounter.name,
+                reason: "this key holds a value from put!, not a counter; remove! the key first"
+            )
+        default: break
+        }
+    }
+
+    func applied(to value: EventualValue?) -> EventualValue? {
+        switch (self, value) {
+        case (.put(let bytes, _), _): .bytes(bytes)
+        case (.increment(let amount), .count(let count)?): .count(count &+ amount)
+        case (.increment(let amount), _): .count(amount)
+        case (.remove, _): nil
+        }
+    }
+}
+
+/// A write of a durable actor, which is applied after its step has committed.
+package struct EventualWrite: Hashable, Sendable {
+    package let collection: Int
+    package let key: [UInt8]
+    package let change: EventualChange
+}
+
+/// A key in its canonical encoding, with its value or nil if it has none.
+package struct EventualRow: Hashable, Sendable {
+    package let key: [UInt8]
+    package let value: EventualValue?
+
+    package init(key: [UInt8], value: EventualValue?) { (self.key, self.value) = (key, value) }
+}
+
+/// The changes of a collection after some position.
+package struct EventualChanges: Hashable, Sendable {
+    /// Nil if the node no longer has all of them.
+    package let rows: [EventualRow]?
+
+    /// The position to continue from.
+    package let position: UInt64
+
+    package init(rows: [EventualRow]?, position: UInt64) { (self.rows, self.position) = (rows, position) }
+}
+
+/// The eventually consistent data that a program can reach.
+///
+/// A call returns at once if this node stores the key, and otherwise blocks for a round trip to another node.
+///
+/// Isolation: any thread.
+package protocol EventualStore: AnyObject, Sendable {
+    /// Returns the number by which the other calls name the collection.
+    func open(_ collection: EventualCollection) throws(EvaluationError.Code) -> Int
+
+    /// If `mayWait` is false and the call would block, it throws `cancelled`.
+    func read(_ key: [UInt8], in collection: Int, mayWait: Bool) throws(EvaluationError.Code) -> EventualValue?
+    func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code)
+
+    /// Throws the error that a write would throw because the disk or the node is full.
+    func checkWritable(_ change: EventualChange) throws(EvaluationError.Code)
+
+    /// Applies writes that have been checked, in their order and without blocking.
+    func apply(_ writes: [EventualWrite])
+
+    /// Returns the entries whose encoded keys start with `prefix`, in no particular order.
+    func scan(_ collection: Int, prefix: [UInt8]) throws(EvaluationError.Code) -> [EventualRow]
+
+    /// Returns the changes after a position; nil starts watching and returns the current position.
+    func changes(of collection: Int, after position: UInt64?) throws(EvaluationError.Code) -> EventualChanges
+
+    /// Blocks until all earlier writes are on the disk of the node.
+    func flush() throws(EvaluationError.Code)
+}
+
+/// A collection that a store has opened.
+package struct EventualHandle: Sendable {
+    let store: any EventualStore
+    let collection: Int
+    let kind: EventualCollection.Kind
+
+    package init(_ collection: EventualCollection, in store: any EventualStore) throws(EvaluationError.Code) {
+        (self.store, self.collection, self.kind) = (store, try store.open(collection), collection.kind)
+    }
+}
+
+extension DataReference {
+    /// Nil for the data of the transactional store.
+    package var eventual: EventualCollection? {
+        guard self.isEventual else { return nil }
+        let kind: EventualCollection.Kind = self.form == .counter ? .counter : self.form == .set ? .set : .map
+        return EventualCollection(kind, self.name, replication: self.replication)
+    }
+}

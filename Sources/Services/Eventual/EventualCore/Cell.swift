@@ -1,0 +1,102 @@
+internal import Engine
+
+/// One write that no later write has superseded.
+///
+/// A cell never changes after it has left its node, so its dot identifies its content.
+struct Cell: Hashable, Sendable {
+    enum Content: Hashable, Sendable {
+        /// A put. The stamp is from the hybrid logical clock, and the expiry is on the clock of this node.
+        case value([UInt8], stamp: UInt64, expiry: Int64)
+
+        /// The sum of the writer's increments since its write with the number `since`.
+        case count(total: Int128, since: UInt64)
+
+        /// A removal that has observed a count cell with this dot and total.
+        case reset(Dot, total: Int128)
+    }
+
+    /// The expiry of a value without a time to live.
+    static let never = Int64.max
+
+    /// An estimate of the memory that a cell needs in addition to its value.
+    static let overheadBytes = 96
+
+    let dot: Dot
+    var content: Content
+
+    var byteCount: Int {
+        if case .value(let bytes, _, _) = self.content { Self.overheadBytes + bytes.count } else { Self.overheadBytes }
+    }
+
+    var expiry: Int64 {
+        if case .value(_, _, let expiry) = self.content { expiry } else { Self.never }
+    }
+
+    var isValue: Bool {
+        if case .value = self.content { true } else { false }
+    }
+
+    var isCount: Bool {
+        if case .count = self.content { true } else { false }
+    }
+
+    /// The count cell that a reset has observed.
+    var target: Dot? {
+        if case .reset(let dot, _) = self.content { dot } else { nil }
+    }
+}
+
+/// The cells of one key, sorted by dot.
+extension [Cell] {
+    /// Returns what a read of the key returns.
+    ///
+    /// A counter takes precedence over a value that was put concurrently. The clock is read only if a cell can expire.
+    func value(at now: () -> Int64) -> EventualValue? {
+        var winner: (bytes: [UInt8], stamp: UInt64)?
+        var (hasCounts, hasResets) = (false, false)
+        for index in self.indices {
+            switch self[index].content {
+            case .value(let bytes, let stamp, let expiry):
+                if stamp >= winner?.stamp ?? 0, expiry == Cell.never || expiry > now() { winner = (bytes, stamp) }
+            case .count: hasCounts = true
+            case .reset: hasResets = true
+            }
+        }
+        if hasCounts, let sum = self.sum(hasResets: hasResets) { return .count(sum) }
+        return winner.map { .bytes($0.bytes) }
+    }
+
+    /// The value that watchers were last given: they see an expiry when the cell is removed.
+    var watchedValue: EventualValue? { self.value { .min } }
+
+    private func sum(hasResets: Bool) -> Int128? {
+        var sum: Int128?
+        for index in self.indices {
+            if let part = self.remainder(at: index, hasResets: hasResets) { sum = (sum ?? 0) &+ part }
+        }
+        return sum
+    }
+
+    /// Returns the part of a count cell that no removal has observed.
+    ///
+    /// The result is nil if the cell is not its writer's latest count, or if a removal has observed all of it.
+    func remainder(at index: Int, hasResets: Bool = true) -> Int128? {
+        guard case .count(let total, let since) = self[index].content else { return nil }
+        let dot = self[index].dot
+        // An older cell remains until the delta that supersedes it arrives.
+        var later = index + 1
+        while later < self.count, self[later].dot.writer == dot.writer {
+            if self[later].isCount { return nil }
+            later += 1
+        }
+        guard hasResets else { return total }
+        var observed: (sequence: UInt64, total: Int128) = (0, 0)
+        for cell in self {
+            guard case .reset(let target, let seen) = cell.content, target.writer == dot.writer else { continue }
+            if target.sequence >= since, target.sequence > observed.sequence { observed = (target.sequence, seen) }
+        }
+        return observed.sequence >= dot.sequence ? nil : total &- observed.total
+    }
+
+    func latestCount(of writer: UInt64) -> Int? { self.lastIndex { $0.dot.writer == writer && $0.isCount } }
+}

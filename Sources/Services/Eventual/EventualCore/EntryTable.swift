@@ -1,0 +1,100 @@
+internal import Engine
+
+/// A key with its hash, which selects the bucket and the slot.
+struct HashedKey: Hashable, Sendable {
+    /// A key belongs to one of this many buckets, and nodes store and compare whole buckets.
+    static let bucketCount = 1_024
+
+    let bytes: [UInt8]
+    let hash: UInt64
+
+    init(_ bytes: [UInt8]) {
+        self.bytes = bytes
+        self.hash = unsafe bytes.withUnsafeBufferPointer { buffer in
+            guard let start = buffer.baseAddress else { return 0 }
+            return ValueCodec.hash(unsafe Bytes(start: start, count: buffer.count))
+        }
+    }
+
+    var bucket: Int { Int(truncatingIfNeeded: self.hash >> 54) }
+}
+
+/// A hash table with linear probing, whose order depends only on its history.
+struct EntryTable: Sendable {
+    struct Entry: Sendable {
+        let key: HashedKey
+        var cells: [Cell] = []
+
+        /// Whether the entry has local writes that are not in a delta yet.
+        var isDirty = false
+    }
+
+    /// Callers change the cells of entries, and only this type adds or removes entries.
+    var entries: [Entry] = []
+
+    /// Each slot holds an index into the entries, or `vacant`.
+    private var slots: [Int32] = []
+    private static let vacant: Int32 = -1
+
+    func index(of key: HashedKey) -> Int? {
+        guard !self.slots.isEmpty else { return nil }
+        var slot = self.home(of: key)
+        while self.slots[slot] != Self.vacant {
+            let index = Int(self.slots[slot])
+            if self.entries[index].key.hash == key.hash, self.entries[index].key.bytes == key.bytes { return index }
+            slot = self.next(slot)
+        }
+        return nil
+    }
+
+    /// Adds an entry without cells for a key that the table does not have.
+    mutating func insert(_ key: HashedKey) -> Int {
+        self.entries.append(Entry(key: key))
+        if 2 * self.entries.count > self.slots.count {
+            self.slots = Array(repeating: Self.vacant, count: max(4, 2 * self.slots.count))
+            for index in self.entries.indices { self.link(index) }
+        } else {
+            self.link(self.entries.count - 1)
+        }
+        return self.entries.count - 1
+    }
+
+    /// Removes an entry, and moves the last entry to its index.
+    mutating func remove(at index: Int) {
+        var hole = self.slot(of: index)
+        var slot = self.next(hole)
+        let mask = self.slots.count - 1
+        while self.slots[slot] != Self.vacant {
+            let home = self.home(of: self.entries[Int(self.slots[slot])].key)
+            if (slot - home) & mask >= (slot - hole) & mask {
+                self.slots[hole] = self.slots[slot]
+                hole = slot
+            }
+            slot = self.next(slot)
+        }
+        self.slots[hole] = Self.vacant
+        let last = self.entries.count - 1
+        if index != last {
+            self.slots[self.slot(of: last)] = Int32(index)
+            self.entries.swapAt(index, last)
+        }
+        self.entries.removeLast()
+        if self.entries.isEmpty { self = EntryTable() }
+    }
+
+    private func home(of key: HashedKey) -> Int { Int(truncatingIfNeeded: key.hash) & (self.slots.count - 1) }
+
+    private func next(_ slot: Int) -> Int { (slot + 1) & (self.slots.count - 1) }
+
+    private func slot(of index: Int) -> Int {
+        var slot = self.home(of: self.entries[index].key)
+        while Int(self.slots[slot]) != index { slot = self.next(slot) }
+        return slot
+    }
+
+    private mutating func link(_ index: Int) {
+        var slot = self.home(of: self.entries[index].key)
+        while self.slots[slot] != Self.vacant { slot = self.next(slot) }
+        self.slots[slot] = Int32(index)
+    }
+}

@@ -1,0 +1,104 @@
+internal import Engine
+
+/// The state of a replica on disk.
+///
+/// ## Order of calls
+/// A node calls ``restore(_:)`` for each stored record, then ``start(isComplete:now:)``, and only then steps.
+extension EventualReplica {
+    /// The position of a snapshot, which is written in parts while the replica continues to change.
+    package struct SnapshotCursor: Sendable {
+        fileprivate var collection = 0
+        fileprivate var position = 0
+
+        package init() {}
+    }
+
+    private static var snapshotPartBytes: Int { 4 << 20 }
+
+    /// The clocks when the last restored record was written.
+    package var restoredMoment: Moment? { self.header.map { Moment(now: $0.now, wall: $0.wall) } }
+
+    package mutating func restore(_ record: EventualRecord) {
+        switch record.content {
+        case .header(let header): self.header = header
+        case .declared(let declaration): _ = self.index(of: declaration)
+        case .evicted(let declaration, let bucket):
+            guard let collection = self.index(of: declaration) else { return }
+            self.update(collection, self.collections[collection].makeShard(bucket)) { shard, _ in shard.evict() }
+        case .shard(let declaration, let delta, let issued, let hasCounted):
+            guard let collection = self.index(of: declaration) else { return }
+            self.update(collection, self.collections[collection].makeShard(delta.bucket)) { shard, _ in
+                shard.merge(delta)
+                shard.restore(issued: issued, hasCounted: hasCounted)
+            }
+        }
+    }
+
+    /// Ends the restoration; unless the records are known to be complete, the node continues under a new identity.
+    package mutating func start(isComplete: Bool, now: Int64) {
+        self.moment.now = now
+        self.output = Output()
+        for collection in self.collections.indices {
+            for position in self.collections[collection].shards.indices {
+                self.collections[collection].shards[position].usedAt = now
+            }
+        }
+        if let header = self.header {
+            self.stamp = header.stamp
+            if header.writer >> 32 == UInt64(self.node) {
+                if isComplete { self.writer = header.writer }
+                self.use(header.members)
+            }
+        }
+    }
+
+    func record(_ delta: ShardDelta, in collection: Int) -> EventualRecord {
+        let shard = self.collections[collection].shard(delta.bucket)
+        let declaration = self.collections[collection].declaration
+        return EventualRecord(.shard(declaration, delta, issued: shard.issued, hasCounted: shard.hasCounted))
+    }
+
+    private var currentHeader: EventualRecord.Header {
+        EventualRecord.Header(
+            writer: self.writer,
+            stamp: self.stamp,
+            now: self.moment.now,
+            wall: self.moment.wall,
+            members: self.placement.members
+        )
+    }
+
+    /// Puts a header before the records of a step.
+    ///
+    /// The members are recorded because a node that restarts without a leader does not know them otherwise.
+    mutating func recordHeader(isForced: Bool) {
+        let hasNewMembers = !self.collections.isEmpty && self.header?.members != self.placement.members
+        guard isForced || hasNewMembers || !self.output.records.isEmpty else { return }
+        let header = self.currentHeader
+        self.header = header
+        self.output.records.insert(EventualRecord(.header(header)), at: 0)
+    }
+
+    /// Returns the next part of a snapshot, or nil after the last one.
+    ///
+    /// It must be called directly after a step, when no write is waiting to be put into a delta.
+    package func snapshot(from cursor: inout SnapshotCursor) -> [EventualRecord]? {
+        precondition(!self.isDirty, "a snapshot holds only cells that can no longer change")
+        guard cursor.collection < self.collections.count else { return nil }
+        var records = [EventualRecord(.header(self.currentHeader))]
+        var byteCount = 0
+        while cursor.collection < self.collections.count, byteCount < Self.snapshotPartBytes {
+            let collection = self.collections[cursor.collection]
+            guard cursor.position < collection.shards.count else {
+                records.append(EventualRecord(.declared(collection.declaration)))
+                (cursor.collection, cursor.position) = (cursor.collection + 1, 0)
+                continue
+            }
+            let shard = collection.shards[cursor.position]
+            records.append(self.record(shard.delta(since: DotSet()), in: cursor.collection))
+            byteCount += shard.byteCount
+            cursor.position += 1
+        }
+        return records
+    }
+}

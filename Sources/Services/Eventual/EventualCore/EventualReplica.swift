@@ -1,0 +1,281 @@
+internal import CoreTypes
+package import Engine
+package import FluentSyntax
+
+/// The eventually consistent maps, counters and sets of one node, and every decision about their replication.
+///
+/// Reads and writes of local keys are direct calls. ``step(_:at:)`` turns the writes since the last step into records
+/// and messages (`docs/decisions/0091-eventual-collections-have-no-tombstones.md`).
+package struct EventualReplica: Sendable {
+    /// The clocks of the node, in milliseconds.
+    package struct Moment: Sendable {
+        /// A clock that never jumps and continues after a restart, which timeouts and expiry use.
+        package var now: Int64
+
+        /// The time of day, which only orders concurrent puts.
+        package var wall: Int64
+
+        package init(now: Int64, wall: Int64) { (self.now, self.wall) = (now, wall) }
+    }
+
+    package enum Input: Sendable {
+        case members(EventualMembers)
+        case received(EventualMessage, from: UInt32)
+
+        /// An operation on keys that other nodes store; ``Output/replies`` has its result under the same number.
+        case request(UInt64, collection: Int, Operation)
+
+        /// The node is stopping, so open requests end now.
+        case stop
+    }
+
+    package enum Operation: Sendable {
+        case read([UInt8])
+
+        /// An unchecked write belongs to a transaction that has committed, so it is never refused.
+        case write([UInt8], EventualChange, isChecked: Bool)
+        case scan(prefix: [UInt8])
+    }
+
+    /// The effects of a step.
+    ///
+    /// The records must be written, and synced if `needsSync` is set, before any of the messages is sent. A node can
+    /// then never reuse the dot of a write that another node has seen.
+    package struct Output: Sendable {
+        package var records: [EventualRecord] = []
+        package var needsSync = false
+        package var messages: [(node: UInt32, message: EventualMessage)] = []
+        package var replies: [(request: UInt64, result: Result<[EventualRow], EvaluationError.Code>)] = []
+        package var warnings: [String] = []
+    }
+
+    struct ShardID: Hashable, Sendable {
+        let collection: Int
+        let bucket: Int
+    }
+
+    /// The number of collections that programs may open; a node accepts more from others, up to four times as many.
+    package static let collectionsLimit = 1_024
+
+    /// The estimated memory of a node's share, beyond which puts and new counters are refused.
+    package static let bytesLimit = 4 << 30
+
+    package let node: UInt32
+    var writer: UInt64
+    var random: SplitMix64
+
+    /// The hybrid logical clock: milliseconds in the upper bits, and a counter in the lower 16.
+    var stamp: UInt64 = 0
+    var placement = Placement(EventualMembers(replicas: []))
+    var collections: [StoredCollection] = []
+    private var indexes: [[UInt8]: Int] = [:]
+    package internal(set) var byteCount = 0
+
+    /// The shards with local writes that are not in a delta yet.
+    var dirty: [ShardID] = []
+    var peers: [UInt32: Peer] = [:]
+    var requests: [Request] = []
+    var lastHandoff: UInt64
+    var nextHeartbeat = Int64.min
+
+    /// The header that was recorded or restored last.
+    var header: EventualRecord.Header?
+
+    /// The effects of the current step.
+    var output = Output()
+    var moment = Moment(now: 0, wall: 0)
+
+    /// The seed must differ between the starts of a node.
+    package init(node: UInt32, seed: UInt64) {
+        var random = SplitMix64(seed: seed)
+        self.node = node
+        self.writer = UInt64(node) << 32 | random.next() >> 32
+        self.lastHandoff = random.next() >> 3
+        self.random = random
+    }
+
+    /// Whether the next step has local writes to record.
+    package var isDirty: Bool { !self.dirty.isEmpty }
+
+    // MARK: Collections
+
+    /// Returns the number of a collection, and creates it if necessary.
+    package mutating func open(_ declaration: EventualCollection) throws(EvaluationError.Code) -> Int {
+        guard let index = self.index(of: declaration, limit: Self.collectionsLimit) else {
+            throw .host(
+                message: "can't create \(declaration.name): a cluster may have \(Self.collectionsLimit) eventually "
+                    + "consistent maps, counters and sets; use the keys of one map instead"
+            )
+        }
+        return index
+    }
+
+    /// If programs disagree about the replication factor, the highest one applies.
+    mutating func index(of declaration: EventualCollection, limit: Int = 4 * Self.collectionsLimit) -> Int? {
+        let name = [declaration.kind.rawValue] + declaration.name.utf8
+        if self.indexes[name] == nil {
+            guard self.collections.count < limit else { return nil }
+            self.indexes[name] = self.collections.count
+            self.collections.append(StoredCollection(EventualCollection(declaration.kind, declaration.name)))
+        }
+        guard let index = self.indexes[name] else { return nil }
+        if declaration.replication > self.collections[index].declaration.replication {
+            self.collections[index].declaration = declaration
+            self.output.records.append(EventualRecord(.declared(declaration)))
+            self.restartHandoffs(of: index)
+        }
+        return index
+    }
+
+    func isOwner(_ node: UInt32, of bucket: Int, in collection: Int) -> Bool {
+        self.placement.isOwner(node, of: bucket, replication: self.collections[collection].declaration.replication)
+    }
+
+    /// Whether a node keeps a bucket up to date, because it owns the bucket or watches the collection.
+    func isHolder(_ node: UInt32, of bucket: Int, in collection: Int) -> Bool {
+        if self.isOwner(node, of: bucket, in: collection) { return true }
+        return node == self.node
+            ? self.collections[collection].feed != nil : self.collections[collection].watchers.contains(node)
+    }
+
+    // MARK: Reads
+
+    /// Reads a key, or returns nil if the key is stored on other nodes and needs a request.
+    package func read(_ key: [UInt8], in collection: Int, now: () -> Int64) -> EventualValue?? {
+        let key = HashedKey(key)
+        guard self.isOwner(self.node, of: key.bucket, in: collection) else { return .none }
+        return .some(self.value(of: key, in: collection, now: now))
+    }
+
+    func value(of key: HashedKey, in collection: Int, now: () -> Int64) -> EventualValue? {
+        guard let position = self.collections[collection].position(of: key.bucket) else { return nil }
+        return self.collections[collection].shards[position].cells(of: key).value(at: now)
+    }
+
+    /// Returns the entries in no particular order, or nil if some are stored on other nodes and need a request.
+    package func scan(_ collection: Int, prefix: [UInt8], now: Int64) -> [EventualRow]? {
+        guard self.placement.isFull(self.collections[collection].declaration.replication),
+            self.isOwner(self.node, of: 0, in: collection)
+        else { return nil }
+        return self.rows(of: collection, prefix: prefix, now: now)
+    }
+
+    func rows(of collection: Int, prefix: [UInt8], now: Int64) -> [EventualRow] {
+        var rows: [EventualRow] = []
+        for shard in self.collections[collection].shards {
+            for entry in shard.table.entries where entry.key.bytes.starts(with: prefix) {
+                guard let value = entry.cells.value(at: { now }) else { continue }
+                rows.append(EventualRow(key: entry.key.bytes, value: value))
+            }
+        }
+        return rows
+    }
+
+    /// Returns the changes after a position, and records further ones for as long as it is called regularly.
+    package mutating func changes(of collection: Int, after position: UInt64?, now: Int64) -> EventualChanges {
+        var feed = self.collections[collection].feed.take() ?? ChangeFeed(start: self.random.next() >> 3, now: now)
+        feed.polledAt = now
+        self.collections[collection].feed = feed
+        return feed.changes(after: position)
+    }
+
+    // MARK: Writes
+
+    /// Writes a key, or returns false if the key is stored on other nodes and needs a request.
+    ///
+    /// The clocks are not read for an increment that continues the previous one.
+    package mutating func write(
+        _ change: EventualChange,
+        to key: [UInt8],
+        in collection: Int,
+        isChecked: Bool = true,
+        at moment: () -> Moment
+    ) throws(EvaluationError.Code) -> Bool {
+        let key = HashedKey(key)
+        if case .increment(let amount) = change, self.requests.isEmpty || isChecked,
+            let position = self.collections[collection].position(of: key.bucket),
+            self.collections[collection].shards[position].incrementInPlace(key, by: amount, writer: self.writer)
+        {
+            self.report(key, in: collection, at: position)
+            return true
+        }
+        guard self.isOwner(self.node, of: key.bucket, in: collection) else { return false }
+        try self.apply(change, to: key, in: collection, isChecked: isChecked, at: moment())
+        return true
+    }
+
+    mutating func apply(
+        _ change: EventualChange,
+        to key: HashedKey,
+        in collection: Int,
+        isChecked: Bool,
+        at moment: Moment
+    ) throws(EvaluationError.Code) {
+        if isChecked {
+            let old = self.value(of: key, in: collection) { moment.now }
+            try change.check(against: old)
+            if case .put = change {
+                try self.checkCapacity()
+            } else if old == nil, change != .remove {
+                try self.checkCapacity()
+            }
+        }
+        let position = self.collections[collection].makeShard(key.bucket)
+        if case .put = change { self.stamp = max(self.stamp + 1, UInt64(min(max(moment.wall, 0), 1 << 44)) << 16) }
+        let (writer, stamp) = (self.writer, self.stamp)
+        self.update(collection, position) { shard, observer in
+            let existed = observer != nil && shard.cells(of: key).watchedValue != nil
+            switch change {
+            case .put(let bytes, let milliseconds):
+                let expiry = milliseconds.map { moment.now + min($0, Int64(CompactReader.numberLimit) / 4) }
+                shard.put(key, .value(bytes, stamp: stamp, expiry: expiry ?? Cell.never), writer: writer)
+            case .increment(let amount): shard.increment(key, by: amount, writer: writer)
+            case .remove: shard.remove(key, writer: writer)
+            }
+            shard.usedAt = moment.now
+            if existed || change != .remove { observer?(key.bytes, shard.cells(of: key).watchedValue) }
+        }
+    }
+
+    package func checkCapacity() throws(EvaluationError.Code) {
+        guard self.byteCount >= Self.bytesLimit else { return }
+        throw .host(
+            message:
+                "can't write: the eventually consistent data on this node has reached \(Self.bytesLimit >> 30) GiB; "
+                + "remove entries, give them a :ttl, or add nodes"
+        )
+    }
+
+    private mutating func report(_ key: HashedKey, in collection: Int, at position: Int) {
+        guard self.collections[collection].feed != nil else { return }
+        let value = self.collections[collection].shards[position].cells(of: key).watchedValue
+        self.collections[collection].feed?.append(EventualRow(key: key.bytes, value: value))
+    }
+
+    /// Changes a shard, and keeps the size and the list of dirty shards up to date.
+    @discardableResult
+    mutating func update<Result>(
+        _ collection: Int,
+        _ position: Int,
+        _ body: (inout Shard, Shard.Observer?) -> Result
+    ) -> Result {
+        let wasDirty = self.collections[collection].shards[position].isDirty
+        self.byteCount -= self.collections[collection].shards[position].byteCount
+        let result = self.collections[collection].update(position, body)
+        self.byteCount += self.collections[collection].shards[position].byteCount
+        if !wasDirty, self.collections[collection].shards[position].isDirty {
+            let bucket = self.collections[collection].shards[position].bucket
+            self.dirty.append(ShardID(collection: collection, bucket: bucket))
+        }
+        return result
+    }
+
+    // MARK: Metrics
+
+    package var entryCount: Int { self.collections.reduce(0) { $1.shards.reduce($0) { $0 + $1.table.entries.count } } }
+
+    /// The number of buckets with writes that must still be handed over to a replica.
+    package var handoffCount: Int {
+        self.collections.reduce(0) { $0 + $1.shards.count { $0.handoff != 0 } }
+    }
+}

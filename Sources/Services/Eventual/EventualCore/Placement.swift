@@ -1,0 +1,43 @@
+/// The nodes that exchange eventually consistent data.
+package struct EventualMembers: Hashable, Sendable {
+    /// The nodes that store buckets.
+    package var replicas: [UInt32]
+
+    /// The nodes that only read and write: programs that have joined, and nodes that are leaving.
+    package var clients: [UInt32]
+
+    package init(replicas: [UInt32], clients: [UInt32] = []) {
+        (self.replicas, self.clients) = (replicas.sorted(), clients.sorted())
+    }
+}
+
+/// Assigns buckets to nodes by rendezvous hashing, so that a change of members moves as few buckets as possible.
+struct Placement: Sendable {
+    let members: EventualMembers
+
+    /// The replicas in their order of preference, for each bucket.
+    private let rankings: [[UInt32]]
+
+    init(_ members: EventualMembers) {
+        self.members = members
+        guard members.replicas.count > 1 else {
+            self.rankings = Array(repeating: members.replicas, count: HashedKey.bucketCount)
+            return
+        }
+        self.rankings = (0..<UInt64(HashedKey.bucketCount)).map { bucket in
+            members.replicas.sorted { mix(bucket << 32 | UInt64($0)) < mix(bucket << 32 | UInt64($1)) }
+        }
+    }
+
+    /// Whether every replica stores every bucket; a replication factor of 0 means all nodes.
+    func isFull(_ replication: Int) -> Bool { replication == 0 || replication >= self.members.replicas.count }
+
+    func owners(of bucket: Int, replication: Int) -> ArraySlice<UInt32> {
+        self.rankings[bucket].prefix(replication == 0 ? .max : replication)
+    }
+
+    func isOwner(_ node: UInt32, of bucket: Int, replication: Int) -> Bool {
+        self.isFull(replication)
+            ? self.members.replicas.contains(node) : self.owners(of: bucket, replication: replication).contains(node)
+    }
+}

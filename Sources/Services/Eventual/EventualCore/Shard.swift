@@ -1,0 +1,264 @@
+internal import Engine
+
+/// The keys of one bucket of one collection: an observed-remove map without tombstones.
+///
+/// The context holds the dot of every write that the shard has seen. A dot that is in the context and in no cell was
+/// superseded or removed, so a removal needs no record of its own and an old copy of the cell is never accepted again.
+///
+/// Source: Almeida, Shoker, Baquero, "Delta State Replicated Data Types", 2018.
+struct Shard: Sendable {
+    /// A key whose value has changed, for watchers.
+    typealias Observer = (_ key: [UInt8], _ value: EventualValue?) -> Void
+
+    let bucket: Int
+    private(set) var table = EntryTable()
+    private(set) var context = DotSet()
+    private(set) var byteCount = 0
+    private var cellDigest: UInt64 = 0
+
+    /// The number of this node's latest write, and that of the latest one that is in a delta.
+    private(set) var issued: UInt64 = 0
+    private var published: UInt64 = 0
+
+    /// Whether this node has incremented a key here.
+    ///
+    /// Its next increment continues its own total, so the shard is never evicted.
+    private(set) var hasCounted = false
+
+    /// The local writes that are not in a delta yet.
+    private var dirtyKeys: [HashedKey] = []
+    private var superseded = DotSet()
+
+    /// When the shard is next scanned for expired cells.
+    private(set) var nextExpiry = Cell.never
+
+    var changedAt = Int64.min / 2
+    var pulledAt = Int64.min / 2
+    var usedAt = Int64.min / 2
+
+    /// Identifies the state that a replica must still acknowledge, or is 0 if there is none.
+    var handoff: UInt64 = 0
+
+    init(bucket: Int) { self.bucket = bucket }
+
+    var isDirty: Bool { !self.dirtyKeys.isEmpty }
+
+    /// Equal for two shards that have seen the same writes and removals, and 0 for one that has seen none.
+    var digest: UInt64 {
+        self.context.isEmpty ? 0 : mix(mix(self.context.digest &+ UInt64(self.bucket)) &+ self.cellDigest)
+    }
+
+    /// The time between two scans of the shard that keeps the cost of scanning independent of its size.
+    var scanMilliseconds: Int64 { 4 * Int64(self.table.entries.count) }
+
+    func cells(of key: HashedKey) -> [Cell] { self.table.index(of: key).map { self.table.entries[$0].cells } ?? [] }
+
+    // MARK: Local writes
+
+    /// Adds to this node's count in place, which is possible until the cell is put into a delta.
+    mutating func incrementInPlace(_ key: HashedKey, by amount: Int128, writer: UInt64) -> Bool {
+        guard let index = self.table.index(of: key), let own = self.table.entries[index].cells.latestCount(of: writer),
+            self.table.entries[index].cells[own].dot.sequence > self.published,
+            case .count(let total, let since) = self.table.entries[index].cells[own].content
+        else { return false }
+        self.table.entries[index].cells[own].content = .count(total: total &+ amount, since: since)
+        return true
+    }
+
+    mutating func increment(_ key: HashedKey, by amount: Int128, writer: UInt64) {
+        let index = self.table.index(of: key) ?? self.table.insert(key)
+        let cells = self.table.entries[index].cells
+        var content = Cell.Content.count(total: amount, since: self.issued + 1)
+        if let own = cells.latestCount(of: writer), case .count(let total, let since) = cells[own].content {
+            content = .count(total: total &+ amount, since: since)
+        }
+        self.hasCounted = true
+        self.write([content], at: index, writer: writer) { $0.isCount && $0.dot.writer == writer }
+    }
+
+    mutating func put(_ key: HashedKey, _ content: Cell.Content, writer: UInt64) {
+        let index = self.table.index(of: key) ?? self.table.insert(key)
+        self.write([content], at: index, writer: writer, superseding: \.isValue)
+    }
+
+    /// Removes the values of a key, and subtracts the counts that this shard has seen.
+    mutating func remove(_ key: HashedKey, writer: UInt64) {
+        guard let index = self.table.index(of: key) else { return }
+        let cells = self.table.entries[index].cells
+        var resets: [Cell.Content] = []
+        var observed: [UInt64: UInt64] = [writer: .max]
+        for (position, cell) in cells.enumerated() where cell.dot.writer != writer {
+            guard case .count(let total, _) = cell.content, cells.remainder(at: position) != nil else { continue }
+            resets.append(.reset(cell.dot, total: total))
+            observed[cell.dot.writer] = cell.dot.sequence
+        }
+        self.write(resets, at: index, writer: writer) { cell in
+            if let target = cell.target { return target.sequence < observed[target.writer] ?? 0 }
+            return cell.isValue || cell.dot.writer == writer
+        }
+    }
+
+    /// Deletes this node's count and its resets after a removal has observed all of it.
+    ///
+    /// Only the writer can know that no later increment continues the total.
+    private mutating func pruneCount(at index: Int, writer: UInt64) {
+        let cells = self.table.entries[index].cells
+        guard cells.contains(where: { $0.target?.writer == writer }),
+            cells.latestCount(of: writer).flatMap({ cells.remainder(at: $0) }) == nil
+        else { return }
+        self.write([], at: index, writer: writer) {
+            $0.target?.writer == writer || $0.isCount && $0.dot.writer == writer
+        }
+    }
+
+    /// Removes the values whose time to live has ended.
+    mutating func expire(at now: Int64, writer: UInt64, observer: Observer?) {
+        var next = Cell.never
+        for index in self.table.entries.indices {
+            let before = self.table.entries[index].cells
+            if before.contains(where: { $0.expiry <= now }) {
+                self.write([], at: index, writer: writer) { $0.expiry <= now }
+                self.report(index, before: before, to: observer)
+            }
+            for cell in self.table.entries[index].cells { next = min(next, cell.expiry) }
+        }
+        self.nextExpiry = max(next, now + self.scanMilliseconds)
+    }
+
+    private mutating func write(
+        _ contents: [Cell.Content],
+        at index: Int,
+        writer: UInt64,
+        superseding isSuperseded: (Cell) -> Bool
+    ) {
+        var cells: [Cell] = []
+        for cell in self.table.entries[index].cells {
+            if isSuperseded(cell) { self.superseded.insert(cell.dot) } else { cells.append(cell) }
+        }
+        guard !contents.isEmpty || cells.count < self.table.entries[index].cells.count else { return }
+        for content in contents {
+            self.issued += 1
+            let dot = Dot(writer: writer, sequence: self.issued)
+            self.context.insert(dot)
+            cells.append(Cell(dot: dot, content: content))
+        }
+        self.setCells(cells, at: index)
+        guard !exchange(&self.table.entries[index].isDirty, with: true) else { return }
+        self.dirtyKeys.append(self.table.entries[index].key)
+    }
+
+    private mutating func setCells(_ cells: [Cell], at index: Int) {
+        let keyBytes = self.table.entries[index].key.bytes.count + Cell.overheadBytes
+        if !self.table.entries[index].cells.isEmpty { self.byteCount -= keyBytes }
+        for cell in self.table.entries[index].cells {
+            self.cellDigest &-= cell.dot.digest
+            self.byteCount -= cell.byteCount
+        }
+        if !cells.isEmpty { self.byteCount += keyBytes }
+        for cell in cells {
+            self.cellDigest &+= cell.dot.digest
+            self.byteCount += cell.byteCount
+            self.nextExpiry = min(self.nextExpiry, cell.expiry)
+        }
+        self.table.entries[index].cells = cells.count > 1 ? cells.sorted { $0.dot < $1.dot } : cells
+    }
+
+    private func report(_ index: Int, before: [Cell], to observer: Observer?) {
+        guard let observer else { return }
+        let value = self.table.entries[index].cells.watchedValue
+        if value != before.watchedValue { observer(self.table.entries[index].key.bytes, value) }
+    }
+
+    // MARK: Deltas
+
+    /// Returns the local writes since the last call.
+    mutating func takeDelta() -> ShardDelta {
+        var delta = ShardDelta(bucket: self.bucket, removed: exchange(&self.superseded, with: DotSet()))
+        for key in exchange(&self.dirtyKeys, with: []) {
+            guard let index = self.table.index(of: key) else { continue }
+            delta.entries.append(ShardDelta.Entry(key: key, cells: self.table.entries[index].cells))
+            self.table.entries[index].isDirty = false
+            if self.table.entries[index].cells.isEmpty { self.table.remove(at: index) }
+        }
+        self.published = self.issued
+        return delta
+    }
+
+    /// Returns what a shard with the context `known` lacks, in pages of about `bytesLimit`.
+    ///
+    /// Only the last page covers all keys. Removals wait for it, so that none arrives before the write that replaces it.
+    func delta(since known: DotSet, bytesLimit: Int = .max) -> ShardDelta {
+        var delta = ShardDelta(bucket: self.bucket)
+        var live: [Dot] = []
+        var byteCount = 0
+        for entry in self.table.entries {
+            for cell in entry.cells { live.append(cell.dot) }
+            guard !entry.cells.allSatisfy({ known.contains($0.dot) }) else { continue }
+            guard byteCount < bytesLimit else { return delta }
+            let missing = ShardDelta.Entry(key: entry.key, cells: entry.cells)
+            byteCount += missing.byteCount
+            delta.entries.append(missing)
+        }
+        (delta.removed, delta.coversAllKeys) = (self.context.subtracting(live), true)
+        return delta
+    }
+
+    /// Returns the state of one key for a node that has the cells `known`.
+    func delta(of key: HashedKey, known: [Dot]) -> ShardDelta {
+        let cells = self.cells(of: key)
+        let removed = known.filter { dot in self.context.contains(dot) && !cells.contains { $0.dot == dot } }
+        return ShardDelta(
+            bucket: self.bucket,
+            entries: [ShardDelta.Entry(key: key, cells: cells)],
+            removed: DotSet(removed)
+        )
+    }
+
+    /// Merges a delta, and returns whether that changed the shard.
+    ///
+    /// If `writer` is given, its counts that the delta has reset completely are deleted by a local write.
+    @discardableResult
+    mutating func merge(_ delta: ShardDelta, writer: UInt64? = nil, observer: Observer? = nil) -> Bool {
+        let digest = self.digest
+        for entry in delta.entries {
+            let added = entry.cells.filter { !self.context.contains($0.dot) }
+            guard let index = self.table.index(of: entry.key) ?? (added.isEmpty ? nil : self.table.insert(entry.key))
+            else { continue }
+            for cell in added { self.context.insert(cell.dot) }
+            self.merge(added, removing: delta.removed, at: index, writer: writer, observer: observer)
+        }
+        if delta.coversAllKeys, !delta.removed.isEmpty {
+            // Removing an entry moves the last one, which has been visited.
+            for index in self.table.entries.indices.reversed() {
+                self.merge([], removing: delta.removed, at: index, writer: writer, observer: observer)
+            }
+        }
+        self.context = self.context.union(delta.removed)
+        return self.digest != digest
+    }
+
+    private mutating func merge(_ added: [Cell], removing: DotSet, at index: Int, writer: UInt64?, observer: Observer?)
+    {
+        let before = self.table.entries[index].cells
+        guard !added.isEmpty || before.contains(where: { removing.contains($0.dot) }) else { return }
+        self.setCells((before + added).filter { !removing.contains($0.dot) }, at: index)
+        if let writer { self.pruneCount(at: index, writer: writer) }
+        self.report(index, before: before, to: observer)
+        if self.table.entries[index].cells.isEmpty, !self.table.entries[index].isDirty { self.table.remove(at: index) }
+    }
+
+    // MARK: Storage
+
+    mutating func restore(issued: UInt64, hasCounted: Bool) {
+        self.issued = max(self.issued, issued)
+        self.published = self.issued
+        self.hasCounted = self.hasCounted || hasCounted
+    }
+
+    /// Forgets the cells and the context together, which removes nothing from other nodes.
+    mutating func evict() {
+        let issued = self.issued
+        self = Shard(bucket: self.bucket)
+        self.restore(issued: issued, hasCounted: false)
+    }
+}

@@ -1,0 +1,30 @@
+/// A part of the state of a shard.
+///
+/// Merging deltas is commutative, associative and idempotent, so they may be lost, repeated and reordered.
+struct ShardDelta: Hashable, Sendable {
+    struct Entry: Hashable, Sendable {
+        let key: HashedKey
+
+        /// All cells that the sender has for the key.
+        let cells: [Cell]
+
+        var byteCount: Int { self.cells.reduce(self.key.bytes.count) { $0 + $1.byteCount } }
+    }
+
+    let bucket: Int
+    var entries: [Entry] = []
+
+    /// Writes that have been superseded or removed.
+    var removed = DotSet()
+
+    /// Whether the removed writes may belong to keys that are not listed, so that the receiver must scan its shard.
+    var coversAllKeys = false
+
+    var dots: [Dot] { self.entries.flatMap { $0.cells.map(\.dot) } }
+
+    var byteCount: Int { self.entries.reduce(0) { $0 + $1.byteCount } }
+
+    func highest(of writer: UInt64) -> UInt64 {
+        self.dots.reduce(self.removed.highest(of: writer)) { $1.writer == writer ? max($0, $1.sequence) : $0 }
+    }
+}
