@@ -33,6 +33,8 @@ struct DataBuiltins {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
+        let named = self.handles.dataReference(arguments[0])
+        if let value = try self.performEventual(builtin, arguments, on: named, at: range, in: &arena) { return value }
         let reference = try self.reference(arguments[0], for: builtin, at: range)
         switch builtin {
         case .keys: return try self.keys(of: reference, at: range, in: &arena)
@@ -165,7 +167,9 @@ struct DataBuiltins {
     ) throws(EvaluationError) {
         var milliseconds = DataForm.timeoutMilliseconds
         if builtin == .updateEntry {
-            milliseconds = try self.reference(limit, for: builtin, at: range).timeoutMilliseconds
+            let map = try self.reference(limit, for: builtin, at: range)
+            guard !map.isEventual else { throw EvaluationError(EventualCalls.needsStrong(builtin.name), at: range) }
+            milliseconds = map.timeoutMilliseconds
         } else if !limit.has(.nil) {
             milliseconds = try limit.milliseconds(atLeast: 1, for: builtin, at: range)
         }

@@ -17,16 +17,25 @@ struct MapWatch {
     private var bookmark: DataKey?
     private(set) var seen: UInt64 = .max
 
+    /// An eventually consistent map, and the position in the changes that this node has seen.
+    private var eventual: (store: any EventualStore, collection: Int, position: UInt64)?
+
     /// Begins behind the newest change, or where the last run of the job was; `number`: how many the program has begun before.
     init(
-        _ map: String,
+        _ reference: DataReference,
         function: Int,
         number: Int,
         at range: SourceRange,
         in context: ProgramContext
     ) throws(EvaluationError.Code) {
-        (self.map, self.function, self.range, self.context) = (map, function, range, context)
+        (self.map, self.function, self.range, self.context) = (reference.name, function, range, context)
         self.writer = try context.openData()
+        if let declaration = reference.eventual {
+            let store = try context.openEventual()
+            let collection = try store.open(declaration)
+            self.eventual = (store, collection, try store.changes(of: collection, after: nil).position)
+            return
+        }
         if case .cluster(let cluster) = context.options.actors {
             self.bookmark = DataKey(ProgramJournal.space(of: cluster.job), "watch \(number)".utf8)
         }
@@ -44,6 +53,7 @@ struct MapWatch {
 
     /// Some changes that the function hasn't heard of.
     mutating func next() throws(EvaluationError.Code) -> [MapChanges.Change] {
+        guard self.eventual == nil else { return try self.nextEventual() }
         let (space, seen) = (DataKey.space(ofMap: self.map), self.seen)
         let answer = try self.calls.read(.changes(space: space, after: seen)) { try MapChanges(from: $0) }
         self.seen = answer.through
@@ -56,6 +66,23 @@ struct MapWatch {
             .filter { $0.row.version > seen && $0.row.version <= answer.through }
             .map { MapChanges.Change(key: $0.key, value: $0.row.value, version: $0.row.version) }
             .sorted { $0.version < $1.version }
+    }
+
+    private mutating func nextEventual() throws(EvaluationError.Code) -> [MapChanges.Change] {
+        guard let (store, collection, position) = self.eventual else { return [] }
+        let changes = try store.changes(of: collection, after: position)
+        self.eventual?.position = changes.position
+        var rows = changes.rows ?? []
+        if changes.rows == nil {
+            self.context.observer.log(
+                .warning,
+                "watch-map of \(self.map) fell behind: it gets all current values, and may have missed removals"
+            )
+            rows = try store.scan(collection, prefix: []).sorted { $0.key.lexicographicallyPrecedes($1.key) }
+        }
+        return rows.compactMap { row in
+            DataKey(map: self.map, row.key).map { MapChanges.Change(key: $0, value: row.value?.encoded, version: 0) }
+        }
     }
 
     /// The function has heard of all changes up to this version.
@@ -82,7 +109,7 @@ extension DataBuiltins {
             guard number < Self.watchesLimit else {
                 throw .host(message: "a program may watch \(Self.watchesLimit) maps: watch each one once")
             }
-            return try MapWatch(map.name, function: Int(arguments[2].integer), number: number, at: range, in: context)
+            return try MapWatch(map, function: Int(arguments[2].integer), number: number, at: range, in: context)
         }
         self.watches.append(watch)
         return .nil

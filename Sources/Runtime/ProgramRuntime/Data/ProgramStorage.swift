@@ -21,6 +21,7 @@ final class ProgramStorage: Sendable {
 
     /// Where its own are kept; nil: they are gone with the program.
     let directory: String?
+    let eventual = StandaloneEventualStore()
     private let shared: (any DataLog)?
     private let home: ActorHome
     private let warn: @Sendable (String) -> Void
@@ -83,6 +84,7 @@ final class ProgramStorage: Sendable {
     var writers: [JournalWriter] { self.state.withLock { [$0.first, $0.joined] }.compactMap(\.self) }
 
     func close() {
+        self.eventual.close()
         for writer in self.writers { writer.close() }
         self.state.withLock { $0.close.take() }?()
     }
@@ -103,6 +105,7 @@ extension ProgramContext {
 
     /// Waits until the log has all that the program has done.
     func flushData() throws(EvaluationError.Code) {
+        try self.flushEventual()
         for writer in self.data.writers { try writer.flush(by: self.calls(writer)) }
     }
 }

@@ -1,0 +1,18 @@
+internal import ClusterService
+package import Engine
+internal import EventualService
+
+extension RemoteCluster {
+    /// Returns a client of `/v1/log/eventual`.
+    package func makeEventualStore() -> any EventualStore {
+        RemoteEventualStore { call in
+            Result { () throws(ClusterError) in
+                let answer = try self.ask(.post, "/v1/log/eventual", body: call)
+                guard answer.status == 200 else {
+                    throw .refused("the node has no eventually consistent data: upgrade it")
+                }
+                return answer.body
+            }
+        }
+    }
+}

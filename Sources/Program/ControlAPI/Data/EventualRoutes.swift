@@ -1,0 +1,30 @@
+internal import EventualService
+import HTTPTypes
+import Hummingbird
+import NIOCore
+
+/// `POST /v1/log/eventual`: the eventually consistent data of this node, for programs that `weir eval` evaluates.
+struct EventualRoutes {
+    let service: EventualNodeService
+
+    func add(to router: Router<ControlContext>) {
+        router.post("/v1/log/eventual") { request, _ in
+            let call = try await request.wholeBody(upTo: RemoteCall.bytesLimit)
+            let reply: [UInt8]? = await withCheckedContinuation { continuation in
+                let isCall = self.service.serve(call) { continuation.resume(returning: $0) }
+                if !isCall { continuation.resume(returning: nil) }
+            }
+            guard let reply else {
+                throw Problem(
+                    .badRequest,
+                    "can't read the body: this path is for 'weir eval'; run the same weir as the nodes"
+                )
+            }
+            return Response(
+                status: .ok,
+                headers: [.contentType: "application/octet-stream"],
+                body: ResponseBody(byteBuffer: ByteBuffer(bytes: reply))
+            )
+        }
+    }
+}

@@ -1,0 +1,97 @@
+internal import Engine
+internal import Environment
+internal import EventualService
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import Synchronization
+
+/// The eventually consistent data of a program that has no cluster.
+///
+/// Isolation: any thread.
+final class StandaloneEventualStore: Sendable {
+    private struct Open {
+        let store: LocalEventualStore
+        let lock: DirectoryLock?
+        let server: WorkerEventualServer?
+    }
+
+    private let open = Mutex<Open?>(nil)
+
+    var store: LocalEventualStore? { self.open.withLock { $0?.store } }
+
+    /// `directory` is nil if the data ends with the program.
+    func open(
+        directory: String?,
+        hasWorkers: Bool,
+        warn: @escaping @Sendable (String) -> Void
+    ) throws -> LocalEventualStore {
+        try self.open.withLock { open in
+            if let open { return open.store }
+            var lock: DirectoryLock?
+            if let directory {
+                try PrivateDisk().createDirectory(directory)
+                lock = try DirectoryLock(directory)
+                guard lock != nil else {
+                    let detail = "another process is using it"
+                    throw EnvironmentError("open '\(directory)'", reason: .alreadyExists, detail: detail)
+                }
+            }
+            let store = try LocalEventualStore(LocalEventualStore.Configuration(directory: directory, warn: warn))
+            // Without the server, the calls of workers fail with an error of their own.
+            open = Open(store: store, lock: lock, server: hasWorkers ? try? WorkerEventualServer(store) : nil)
+            return store
+        }
+    }
+
+    func close() {
+        let open = self.open.withLock { $0.take() }
+        withExtendedLifetime(open) {
+            open?.server?.close()
+            open?.store.close()
+        }
+    }
+}
+
+extension ProgramContext {
+    /// Returns the eventually consistent data of the program's cluster, or its own if it has none.
+    func openEventual() throws(EvaluationError.Code) -> any EventualStore {
+        if let store = self.membership.eventual ?? self.options.eventual { return store }
+        switch self.options.actors {
+        case .simulated: throw EventualCalls.notSimulated
+        case .nowhere(let reason): throw .host(message: reason)
+        case .process, .cluster: break
+        }
+        guard self.hasOwnData else {
+            throw .host(message: "the cluster's eventually consistent data is out of reach here")
+        }
+        do {
+            return try self.data.eventual.open(
+                directory: self.data.directory.map { "\($0)/eventual" },
+                hasWorkers: self.options.settings.workerCount != nil
+            ) { [observer = self.observer] in observer.log(.warning, $0) }
+        } catch {
+            throw .host(message: "\(error)")
+        }
+    }
+
+    /// The store for the program's actors; nil if the program names no eventually consistent data.
+    func eventualStoreForActors() throws(EvaluationError.Code) -> (any EventualStore)? {
+        self.mayUseEventual ? try self.openEventual() : nil
+    }
+
+    /// Opens the store for the functions of a job now, because their worker processes connect to it.
+    func jobDataAccess() -> JobDataAccess? {
+        guard self.mayUseEventual else { return nil }
+        let store = Result { () throws(EvaluationError.Code) in try self.openEventual() }
+        return JobDataAccess { store }
+    }
+
+    /// Waits until the program's writes of eventually consistent data are on disk.
+    func flushEventual() throws(EvaluationError.Code) {
+        guard self.mayUseEventual else { return }
+        try self.data.eventual.store?.flush()
+        try (self.membership.eventual ?? self.options.eventual)?.flush()
+    }
+}

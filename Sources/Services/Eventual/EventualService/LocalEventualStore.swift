@@ -1,0 +1,242 @@
+package import Engine
+package import Environment
+package import EventualCore
+package import FluentSyntax
+internal import Platform
+internal import Synchronization
+
+/// The eventually consistent data of this process, with the thread that stores and replicates it.
+///
+/// Calls of programs change the replica under one lock and return. The thread collects the writes into a step, appends
+/// the step's records to the log, and then sends its messages.
+///
+/// Isolation: any thread. ``close()`` must be called last.
+package final class LocalEventualStore: EventualStore {
+    /// How a store is connected to its surroundings.
+    package struct Configuration: Sendable {
+        /// Nil keeps the data in memory only.
+        package var directory: String?
+        package var disk: any Disk = PrivateDisk()
+        package var changeTime: @Sendable (_ path: String) -> Int64? = { FileChangeTime.of($0) }
+
+        /// The number of this node and a function that sends a message, which may be lost; nil for a cluster of one.
+        package var link: (node: UInt32, send: @Sendable (_ message: [UInt8], _ node: UInt32) -> Void)?
+        package var warn: @Sendable (String) -> Void
+
+        package init(directory: String?, warn: @escaping @Sendable (String) -> Void) {
+            (self.directory, self.warn) = (directory, warn)
+        }
+    }
+
+    typealias Reply = Result<[EventualRow], EvaluationError.Code>
+
+    /// A thread that waits for a step.
+    final class Waiter: Sendable {
+        private let reply = Mutex<Reply?>(nil)
+        private let wakeup = Wakeup()
+
+        func resume(_ reply: Reply) {
+            self.reply.withLock { $0 = reply }
+            self.wakeup.signal()
+        }
+
+        func wait() throws(EvaluationError.Code) -> [EventualRow] {
+            while true {
+                if let reply = self.reply.withLock({ $0 }) { return try reply.get() }
+                self.wakeup.wait()
+            }
+        }
+    }
+
+    struct State {
+        var replica: EventualReplica
+        var inputs: [EventualReplica.Input] = []
+        var inputBytes = 0
+        var lastRequest: UInt64
+        var waiters: [UInt64: Waiter] = [:]
+        var flushes: [Waiter] = []
+
+        /// Requests that have no reply yet, including those of committed writes, for which no thread waits.
+        var openRequestCount = 0
+
+        /// The error of every write while the disk refuses records.
+        var failure: EvaluationError.Code?
+        var isClosed = false
+
+        mutating func submit(_ operation: EventualReplica.Operation, in collection: Int) -> UInt64 {
+            self.lastRequest += 1
+            self.openRequestCount += 1
+            self.inputs.append(.request(self.lastRequest, collection: collection, operation))
+            return self.lastRequest
+        }
+    }
+
+    /// Messages beyond this size that wait for a step are dropped, and anti-entropy repairs the loss.
+    private static let inputBytesLimit = 64 << 20
+
+    let configuration: Configuration
+    let state: Mutex<State>
+    let wakeup = Wakeup()
+    let sentBytes = Atomic(0)
+    private let clockOffset: Int64
+    private let thread = Mutex<PinnedThreads?>(nil)
+
+    /// Reads the stored data and starts the thread.
+    package init(_ configuration: Configuration) throws(EnvironmentError) {
+        let entropy = SystemEntropy()
+        var replica = EventualReplica(node: configuration.link?.node ?? 1, seed: entropy.next())
+        var log: EventualLog?
+        if let directory = configuration.directory {
+            log = try EventualLog(disk: configuration.disk, directory: directory, changeTime: configuration.changeTime)
+            { replica.restore($0) }
+        }
+        for path in log?.damaged ?? [] {
+            let repair = configuration.link == nil ? "" : ", and are copied from other nodes if those have them"
+            configuration.warn("'\(path)' is damaged or ends in an incomplete write; those writes are skipped\(repair)")
+        }
+        var now = replica.restoredMoment?.now ?? 0
+        // A node does not count its downtime, so a wrong time of day can't expire entries for the whole cluster.
+        if configuration.link == nil, let wall = replica.restoredMoment?.wall {
+            now += max(0, SystemWallClock().millisecondsSince1970 - wall)
+        }
+        replica.start(isComplete: log?.damaged.isEmpty == true && log?.isOriginal == true, now: now)
+        if configuration.link == nil { replica.use(EventualMembers(replicas: [replica.node])) }
+        self.configuration = configuration
+        self.clockOffset = now - SystemMonotonicClock().nanoseconds / 1_000_000
+        self.state = Mutex(State(replica: replica, lastRequest: entropy.next() >> 2))
+        try self.thread.withLock { [log] thread throws(EnvironmentError) in
+            thread = try PinnedThreads(count: 1, name: "weir-crdt", isPinned: false) { _ in self.run(log) }
+        }
+    }
+
+    /// Writes what is left to the disk, and ends the thread.
+    package func close() {
+        self.state.withLock { state in
+            state.isClosed = true
+            state.failure = state.failure ?? Self.closed
+        }
+        self.wakeup.signal()
+        self.thread.withLock { $0 = nil }
+    }
+
+    static let closed = EvaluationError.Code.unavailable("can't use eventually consistent data: the node is stopping")
+
+    var now: Int64 { SystemMonotonicClock().nanoseconds / 1_000_000 + self.clockOffset }
+
+    var moment: EventualReplica.Moment {
+        EventualReplica.Moment(now: self.now, wall: SystemWallClock().millisecondsSince1970)
+    }
+
+    // MARK: The cluster
+
+    package func use(_ members: EventualMembers) {
+        self.state.withLock { $0.inputs.append(.members(members)) }
+        self.wakeup.signal()
+    }
+
+    /// Takes a message of another node; one that this version can't read is dropped.
+    package func receive(_ bytes: [UInt8], from node: UInt32) {
+        guard let message = try? EventualMessage(bytes, now: self.now) else { return }
+        self.state.withLock { state in
+            guard state.failure == nil, state.inputBytes < Self.inputBytesLimit else { return }
+            state.inputBytes += bytes.count
+            state.inputs.append(.received(message, from: node))
+        }
+        self.wakeup.signal()
+    }
+
+    /// Whether this node has writes that no replica has acknowledged.
+    package var hasHandoffs: Bool {
+        self.state.withLock { $0.openRequestCount > 0 || $0.replica.isDirty || $0.replica.handoffCount > 0 }
+    }
+
+    // MARK: Calls of programs
+
+    package func open(_ collection: EventualCollection) throws(EvaluationError.Code) -> Int {
+        try self.state.withLock { state throws(EvaluationError.Code) in try state.replica.open(collection) }
+    }
+
+    package func read(_ key: [UInt8], in collection: Int, mayWait: Bool) throws(EvaluationError.Code) -> EventualValue?
+    {
+        if let value = self.state.withLock({ $0.replica.read(key, in: collection) { self.now } }) { return value }
+        guard mayWait else { throw .cancelled }
+        return try self.request(.read(key), in: collection).first?.value
+    }
+
+    package func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code) {
+        let (isApplied, wasDirty) = try self.state.withLock { state throws(EvaluationError.Code) in
+            if let failure = state.failure { throw failure }
+            let wasDirty = state.replica.isDirty
+            return (try state.replica.write(change, to: key, in: collection) { self.moment }, wasDirty)
+        }
+        if !isApplied {
+            _ = try self.request(.write(key, change, isChecked: true), in: collection)
+        } else if !wasDirty {
+            self.wakeup.signal()
+        }
+    }
+
+    package func checkWritable(_ change: EventualChange) throws(EvaluationError.Code) {
+        try self.state.withLock { state throws(EvaluationError.Code) in
+            if let failure = state.failure { throw failure }
+            if change != .remove { try state.replica.checkCapacity() }
+        }
+    }
+
+    package func apply(_ writes: [EventualWrite]) {
+        guard !writes.isEmpty else { return }
+        let moment = self.moment
+        self.state.withLock { state in
+            for write in writes {
+                let (key, change, collection) = (write.key, write.change, write.collection)
+                // An unchecked write does not throw.
+                guard (try? state.replica.write(change, to: key, in: collection, isChecked: false) { moment }) == false
+                else { continue }
+                _ = state.submit(.write(key, change, isChecked: false), in: collection)
+            }
+        }
+        self.wakeup.signal()
+    }
+
+    package func scan(_ collection: Int, prefix: [UInt8]) throws(EvaluationError.Code) -> [EventualRow] {
+        // The copy shares its storage, so the scan does not hold the lock.
+        let replica = self.state.withLock { $0.replica }
+        if let rows = replica.scan(collection, prefix: prefix, now: self.now) { return rows }
+        return try self.request(.scan(prefix: prefix), in: collection)
+    }
+
+    package func changes(of collection: Int, after position: UInt64?) throws(EvaluationError.Code) -> EventualChanges {
+        let changes = self.state.withLock { $0.replica.changes(of: collection, after: position, now: self.now) }
+        guard position == nil else { return changes }
+        // The existing entries of other nodes are copied first, so that they are not reported as changes. If those
+        // nodes are unreachable, their entries are reported when they arrive.
+        _ = try? self.request(.scan(prefix: Self.prefixOfNoKey), in: collection)
+        return self.state.withLock { $0.replica.changes(of: collection, after: nil, now: self.now) }
+    }
+
+    private static let prefixOfNoKey: [UInt8] = [0]
+
+    package func flush() throws(EvaluationError.Code) {
+        let waiter = Waiter()
+        try self.state.withLock { state throws(EvaluationError.Code) in
+            if let failure = state.failure { throw failure }
+            state.flushes.append(waiter)
+        }
+        self.wakeup.signal()
+        _ = try waiter.wait()
+    }
+
+    private func request(
+        _ operation: EventualReplica.Operation,
+        in collection: Int
+    ) throws(EvaluationError.Code) -> [EventualRow] {
+        let waiter = Waiter()
+        try self.state.withLock { state throws(EvaluationError.Code) in
+            if let failure = state.failure { throw failure }
+            let number = state.submit(operation, in: collection)
+            state.waiters[number] = waiter
+        }
+        self.wakeup.signal()
+        return try waiter.wait()
+    }
+}

@@ -1,0 +1,72 @@
+package import ClusterService
+package import Engine
+internal import EventualCore
+package import FluentSyntax
+internal import Synchronization
+
+/// The eventually consistent data of a cluster, for a program that reaches a node over HTTP.
+///
+/// A call is never retried, because an increment is not idempotent.
+package final class RemoteEventualStore: EventualStore {
+    private let send: @Sendable ([UInt8]) -> Result<[UInt8], ClusterError>
+    private let collections = Mutex<[EventualCollection]>([])
+
+    /// The collection of the last write since the last flush.
+    private let unflushed = Mutex<Int?>(nil)
+
+    /// `send` passes a call to ``EventualNodeService/serve(_:reply:)`` on a node.
+    package init(send: @escaping @Sendable ([UInt8]) -> Result<[UInt8], ClusterError>) { self.send = send }
+
+    package func open(_ collection: EventualCollection) -> Int {
+        self.collections.withLock { collections in
+            if let index = collections.firstIndex(of: collection) { return index }
+            collections.append(collection)
+            return collections.count - 1
+        }
+    }
+
+    package func read(_ key: [UInt8], in collection: Int, mayWait: Bool) throws(EvaluationError.Code) -> EventualValue?
+    {
+        guard mayWait else { throw .cancelled }
+        return try self.call(.read(key), collection).rows?.first?.value
+    }
+
+    package func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code) {
+        _ = try self.call(.write(key, change), collection)
+        self.unflushed.withLock { $0 = collection }
+    }
+
+    package func checkWritable(_ change: EventualChange) throws(EvaluationError.Code) {
+        throw .host(message: "actors can use eventually consistent data only on a node or under weir run")
+    }
+
+    package func apply(_ writes: [EventualWrite]) { precondition(writes.isEmpty, "no write passes checkWritable") }
+
+    package func scan(_ collection: Int, prefix: [UInt8]) throws(EvaluationError.Code) -> [EventualRow] {
+        try self.call(.scan(prefix: prefix), collection).rows ?? []
+    }
+
+    package func changes(of collection: Int, after position: UInt64?) throws(EvaluationError.Code) -> EventualChanges {
+        try self.call(.changes(after: position), collection)
+    }
+
+    package func flush() throws(EvaluationError.Code) {
+        if let collection = self.unflushed.withLock({ $0.take() }) { _ = try self.call(.flush, collection) }
+    }
+
+    private func call(_ operation: RemoteCall.Operation, _ index: Int) throws(EvaluationError.Code) -> EventualChanges {
+        let call = RemoteCall(operation, on: self.collections.withLock { $0[index] })
+        switch self.send(call.encoded) {
+        case .failure(.unknownOutcome):
+            throw .unavailable(
+                "the reply of the node did not arrive or exceeded 64 MiB; a write may have been applied all the same"
+            )
+        case .failure(let error): throw .unavailable(error.description)
+        case .success(let bytes):
+            guard let reply = try? RemoteCall.reply(bytes) else {
+                throw .host(message: "can't read the reply of the node: run the same weir everywhere")
+            }
+            return try reply.get()
+        }
+    }
+}

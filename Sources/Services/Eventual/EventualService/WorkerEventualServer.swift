@@ -1,0 +1,122 @@
+internal import ClusterService
+package import Engine
+package import Environment
+internal import FluentSyntax
+internal import Platform
+internal import Synchronization
+
+/// Serves the eventually consistent data of this process to the worker processes that it has started.
+///
+/// Each connection has a thread and one call at a time. A frame is four bytes of length and a call or a reply.
+package final class WorkerEventualServer: Sendable {
+    private final class Connection: Sendable {
+        let socket: StreamSocket
+        let thread = Mutex<PinnedThreads?>(nil)
+        let hasEnded = Atomic(false)
+
+        init(_ socket: StreamSocket) { self.socket = socket }
+
+        func close() {
+            self.socket.close()
+            self.thread.withLock { $0 = nil }
+        }
+    }
+
+    fileprivate static let service = "eventual"
+
+    /// A further connection is closed at once, and its call fails.
+    private static let connectionsLimit = 1_024
+
+    private let listener: ParentSocket
+    private let thread: Mutex<PinnedThreads?>
+
+    package init(_ store: LocalEventualStore) throws(EnvironmentError) {
+        let listener = try ParentSocket(service: Self.service)
+        self.listener = listener
+        self.thread = Mutex(
+            try PinnedThreads(count: 1, name: "weir-crdt", isPinned: false) { _ in Self.accept(on: listener, store) }
+        )
+    }
+
+    package func close() {
+        self.listener.close()
+        self.thread.withLock { $0 = nil }
+    }
+
+    private static func accept(on listener: ParentSocket, _ store: LocalEventualStore) {
+        var connections: [Connection] = []
+        while let socket = listener.accept() {
+            connections.removeAll { $0.hasEnded.load(ordering: .acquiring) }
+            guard connections.count < self.connectionsLimit else { continue }
+            let connection = Connection(socket)
+            connections.append(connection)
+            connection.thread.withLock { thread in
+                thread = try? PinnedThreads(count: 1, name: "weir-crdt", isPinned: false) { [weak connection] _ in
+                    Self.serve(socket, store)
+                    socket.close()
+                    connection?.hasEnded.store(true, ordering: .releasing)
+                }
+                if thread == nil { socket.close() }
+            }
+        }
+        for connection in connections { connection.close() }
+    }
+
+    private static func serve(_ socket: StreamSocket, _ store: LocalEventualStore) {
+        while let bytes = socket.readFrame(limit: RemoteCall.bytesLimit), let call = try? RemoteCall(bytes) {
+            let reply = RemoteCall.encoded(Result { () throws(EvaluationError.Code) in try call.perform(on: store) })
+            guard socket.writeFrame(reply) else { return }
+        }
+    }
+}
+
+extension RemoteEventualStore {
+    private static let replyBytesLimit = 64 << 20
+    private static let idleSockets = Mutex<[StreamSocket]>([])
+
+    /// The data of the node or program that has started this worker process; it connects on first use.
+    package static let ofParent: any EventualStore = RemoteEventualStore { call in
+        let socket: StreamSocket
+        do throws(EnvironmentError) {
+            let idle = RemoteEventualStore.idleSockets.withLock { $0.popLast() }
+            socket = if let idle { idle } else { try ParentSocket.connect(service: WorkerEventualServer.service) }
+        } catch {
+            return .failure(.node("a worker can't reach eventually consistent data: \(error.detail)"))
+        }
+        guard socket.writeFrame(call), let reply = socket.readFrame(limit: RemoteEventualStore.replyBytesLimit) else {
+            return .failure(.unknownOutcome)
+        }
+        RemoteEventualStore.idleSockets.withLock { $0.append(socket) }
+        return .success(reply)
+    }
+}
+
+extension StreamSocket {
+    fileprivate func writeFrame(_ bytes: [UInt8]) -> Bool {
+        let frame = (0..<4).map { UInt8(truncatingIfNeeded: min(bytes.count, Int(UInt32.max)) >> (8 * $0)) } + bytes
+        return unsafe frame.withUnsafeBytes { (try? unsafe self.write([$0])) != nil }
+    }
+
+    /// Returns nil if the connection has ended or the frame is too long.
+    fileprivate func readFrame(limit: Int) -> [UInt8]? {
+        guard let count = self.read(count: 4)?.reversed().reduce(0, { $0 << 8 | Int($1) }), count <= limit else {
+            return nil
+        }
+        return self.read(count: count)
+    }
+
+    private func read(count: Int) -> [UInt8]? {
+        var bytes = [UInt8](repeating: 0, count: count)
+        var filled = 0
+        while filled < count {
+            let received = unsafe bytes.withUnsafeMutableBytes { buffer in
+                let rest = unsafe UnsafeMutableRawBufferPointer(rebasing: buffer[filled...])
+                return (try? unsafe self.read(into: rest, then: UnsafeMutableRawBufferPointer(start: nil, count: 0)))
+                    ?? 0
+            }
+            guard received > 0 else { return nil }
+            filled += received
+        }
+        return bytes
+    }
+}
