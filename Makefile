@@ -33,7 +33,7 @@ SIMULATE := $(RELEASE)/release/simulate
 .DEFAULT_GOAL := help
 .PHONY: help setup test-broker build demo test verify lint layers test-jobs oracle fix fuzz bench flamegraph
 .PHONY: chaos-stream demo-stream bench-stream bench-kafka
-.PHONY: cluster submit chaos-cluster bench-cluster bench-actors soak
+.PHONY: cluster submit chaos-cluster bench-cluster bench-actors bench-eventual soak
 .PHONY: simulate simulate-many mutants
 .PHONY: new-connector new-job accept-jobs
 
@@ -129,6 +129,7 @@ verify-part-1: build simulator
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/chaos-cluster $(WEIR) --nodes 5 --faults 10 --network auto
 	scripts/chaos-data $(WEIR) --faults 8
+	scripts/chaos-eventual $(WEIR) --faults 3
 
 verify-part-2: build
 	scripts/chaos-actors $(WEIR) --faults 5 --tokens 500 --hops 10 --network auto
@@ -175,6 +176,7 @@ chaos-cluster: build test-broker ## Kill and cut off nodes under clients (KILLS=
 	scripts/chaos-cluster $(WEIR) --nodes 5 --faults $(KILLS) --network auto
 	scripts/chaos-actors $(WEIR) --nodes 5 --faults $(KILLS) --actors 10000 --tokens 10000 --hops 50 --network auto
 	scripts/chaos-data $(WEIR) --nodes 5 --faults $(KILLS) --network auto
+	scripts/chaos-eventual $(WEIR) --faults $(KILLS)
 	scripts/chaos-jobs $(WEIR) --jobs 30
 	scripts/chaos-jobs $(WEIR) --jobs 30 --mib 1024 --nodes 5 --any --network auto
 	scripts/chaos-cluster-stream $(WEIR) --kills 30 --events 30000 --nodes 5 --workers 3 --any --network auto
@@ -192,6 +194,9 @@ bench-cluster: build ## Replicated writes against etcd, the exchange against ipe
 bench-actors: build ## Actors against Erlang and etcd, and what a lost node costs them (FILTER=send for some rows)
 	@scripts/setup --bench-cluster
 	scripts/bench-actors $(WEIR) $(if $(FILTER),--filter '$(FILTER)')
+
+bench-eventual: build ## Calls a second on eventually consistent data, and the idle cost of a large map
+	scripts/bench-eventual $(WEIR)
 
 oracle: setup    ## Generated programs on interpreter, machine, kernels (PROGRAMS=100000 SEED=0 KIND=programs, maps STRESS=1)
 	$(BUILD) --product oracle

@@ -187,6 +187,14 @@ let services: [Target] = [
         "Services/Data/DataService",
         ["CoreTypes", "FluentSyntax", "ClusterCore", "ClusterService", "DataCore", "Environment", "Platform"]
     ),
+    target("Services/Eventual/EventualCore", ["CoreTypes", "FluentSyntax", "Engine"]),
+    target(
+        "Services/Eventual/EventualService",
+        [
+            "CoreTypes", "FluentSyntax", "Engine", "ClusterCore", "ClusterService", "Compression", "Environment",
+            "Platform", "EventualCore",
+        ]
+    ),
     target(
         "Services/Actors/ActorsCore",
         ["CoreTypes", "WireFormat", "FluentSyntax", "Engine", "DataCore", deque, heap]
@@ -241,7 +249,7 @@ let runtime: [Target] = [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
-            "DataCore", "DataService",
+            "DataCore", "DataService", "EventualService",
         ]
     ),
     target(
@@ -249,7 +257,7 @@ let runtime: [Target] = [
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
-            "Telemetry", "ActorService", "DataCore", "DataService",
+            "Telemetry", "ActorService", "DataCore", "DataService", "EventualService",
         ],
         isCold: true
     ),
@@ -270,7 +278,7 @@ let programs: [Target] = [
         [
             "CoreTypes", "ClusterCore", "ClusterService", "JobsCore", "JobExecution", "JobManagement", "RaftKV",
             "DataCore", "DataService", "ProgramRuntime", "SecureChannels", "Environment", "Platform", "Telemetry",
-            http1,
+            "Engine", "EventualService", http1,
         ] + nio,
         isCold: true
     ),
@@ -280,7 +288,8 @@ let programs: [Target] = [
             "CoreTypes", "ClusterCore", "JobsCore", "RaftKV", "ClusterService", "Environment", "Platform",
             "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
-            "DataService", "APIClient", "WebAssets", hummingbird, hummingbirdCore, httpTypes, logging, http1,
+            "DataService", "EventualService", "APIClient", "WebAssets", hummingbird, hummingbirdCore, httpTypes,
+            logging, http1,
         ] + nio
     ),
     target(
@@ -337,6 +346,10 @@ let testTargets: [Target] = [
     tests(
         "ActorSimulationTests",
         ["ActorSimulation", "ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]
+    ),
+    tests(
+        "EventualTests",
+        ["EventualCore", "EventualService", "Engine", "FluentSyntax", "CoreTypes", "Environment", "Simulation"]
     ),
     tests("RaftKVTests", ["RaftKV", "ClusterCore", "CoreTypes"]),
     tests(
@@ -498,6 +511,7 @@ let fuzzTargets: [Target] =
         fuzz("Credentials", ["Credentials", "CoreTypes"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
+        fuzz("Eventual", ["EventualCore", "EventualService"]),
         fuzz("Letters", ["ActorsCore", "Engine", "FluentSyntax"]),
         fuzz("History", ["CommandLineTool", "Engine", "JobPlan"]),
     ]

@@ -19,11 +19,14 @@ import Testing
         #expect(Self.diagnostics(Self.map + form).map(\.message) == [])
     }
 
-    @Test func `a map that is eventually consistent is refused, and the strong one is named`() throws {
-        let found = Self.diagnostics("(define cache (distributed-map \"c\" :replication 3 :consistency 'eventual))")
+    @Test func `only eventually consistent data has a replication factor`() throws {
+        let eventual = Self.diagnostics("(distributed-map \"c\" :replication 3 :consistency 'eventual)")
+        let strong = Self.diagnostics("(distributed-map \"c\" :replication 3)")
+        let none = Self.diagnostics("(distributed-set \"c\" :replication 0)")
 
-        #expect(found.map(\.code) == ["not-available"])
-        #expect(found.first?.help == "write :consistency 'strong, and leave :replication out")
+        #expect(eventual == [])
+        #expect(strong.map(\.message) == ["the option :replication is for eventually consistent maps"])
+        #expect(none.map(\.code) == ["option-value"])
     }
 
     @Test(arguments: [

@@ -85,7 +85,7 @@ struct ActorHost: ~Copyable, MachineHost {
             let (name, fallback) = unsafe (arguments[0], arguments.count == 2 ? arguments[1] : nil)
             let parameters = self.actors.parameters
             return try HostFunctions.parameter(name, default: fallback, among: parameters, at: range, in: &arena)
-        case _ where builtin.isStoreOperation:
+        case .keys where self.dataReference(unsafe arguments[0])?.isEventual == true, _ where builtin.isStoreOperation:
             return try self.performOnData(builtin, unsafe Array(arguments), at: range, in: &arena)
         default: return try unsafe self.act(builtin, arguments, at: range, in: &arena)
         }

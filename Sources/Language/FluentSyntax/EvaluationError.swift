@@ -29,6 +29,8 @@ package struct EvaluationError: Error, Hashable, Sendable {
         case cancelled
         /// A host function failed: a job that can't be submitted, a wait that failed.
         case host(message: String)
+        /// No node that has the data is reachable; the same call may succeed later.
+        case unavailable(String)
     }
 
     package let code: Code
@@ -49,6 +51,10 @@ extension EvaluationError.Code {
                 + "where lists are meant to have none, give a default: (get row :name nil)"
         case (TypeName.distributedMap, TypeName.map):
             ": (assoc m key value) answers a map with one more entry, and (distributed-map \"name\") is one for all"
+        case (TypeName.distributedCounter, TypeName.distributedMap):
+            ": increment! needs a map with :consistency 'eventual, get reads its keys, and update! changes a strong map"
+        case (_, TypeName.distributedCounter): ": increment!, decrement! and get-value work on one"
+        case (_, TypeName.distributedSet): ": add!, remove!, contains? and members work on one"
         case (_, TypeName.distributedMap):
             ": get, contains? and keys read one, put!, cas!, update! and remove! change it"
         case (_, TypeName.distributedQueue): ": enqueue!, dequeue!, lease! and done! work on one"
@@ -78,6 +84,7 @@ extension EvaluationError.Code {
         case .unsetParameter: "unset-parameter"
         case .cancelled: "cancelled"
         case .host: "host"
+        case .unavailable: "unavailable"
         }
     }
 
@@ -139,7 +146,7 @@ extension EvaluationError.Code {
             "the parameter \(name) isn't set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
         case .cancelled:
             "\(what) wasn't finished: the job was cancelled"
-        case .host(let message):
+        case .host(let message), .unavailable(let message):
             message
         }
     }
@@ -166,6 +173,8 @@ package enum TypeName {
     package static let distributedMap = "a distributed map"
     package static let distributedQueue = "a distributed queue"
     package static let distributedLock = "a distributed lock"
+    package static let distributedCounter = "a distributed counter"
+    package static let distributedSet = "a distributed set"
 
     /// Of what is asked for a field by its name.
     package static let namedFields = "a map to find a name in"

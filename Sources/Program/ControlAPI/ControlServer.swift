@@ -1,5 +1,6 @@
 package import ClusterService
 package import DataService
+package import EventualService
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
@@ -27,6 +28,7 @@ package import Telemetry
 package struct ControlServer: Sendable {
     private let node: ClusterNode
     private let data: ClusterDataLog
+    private let eventual: EventualNodeService
     private let runtime: RuntimeConfiguration
     private let address: NodeAddress
     private let access: ControlAccess
@@ -39,6 +41,7 @@ package struct ControlServer: Sendable {
     package init(
         node: ClusterNode,
         data: ClusterDataLog,
+        eventual: EventualNodeService,
         runtime: RuntimeConfiguration,
         address: NodeAddress,
         access: ControlAccess = ControlAccess(),
@@ -48,6 +51,7 @@ package struct ControlServer: Sendable {
         self.access = access
         self.node = node
         self.data = data
+        self.eventual = eventual
         self.runtime = runtime
         self.address = address
     }
@@ -77,6 +81,7 @@ package struct ControlServer: Sendable {
         ActorRoutes(data: data, recorder: self.traces.recorder).add(to: router)
         DeadLetterRoutes(data: data).add(to: router)
         LogRoutes(data: data).add(to: router)
+        EventualRoutes(service: self.eventual).add(to: router)
         DataRoutes(data: data).add(to: router)
         JobRoutes(node: self.node, runtime: self.runtime, recorder: self.traces.recorder).add(to: router)
         FigureRoutes(node: self.node, runtime: self.runtime).add(to: router)

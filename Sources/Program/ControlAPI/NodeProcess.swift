@@ -50,6 +50,7 @@ package final class NodeProcess: Sendable {
         self.server = ControlServer(
             node: node,
             data: services.data,
+            eventual: services.eventual,
             runtime: runtime,
             address: http,
             access: access,

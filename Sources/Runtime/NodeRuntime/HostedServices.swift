@@ -6,6 +6,7 @@ internal import DataCore
 package import DataService
 internal import Engine
 internal import Environment
+package import EventualService
 internal import JobManagement
 internal import JobsCore
 package import ProgramRuntime
@@ -35,6 +36,10 @@ package final class HostedServices: Sendable {
     private static let entries: [Entry] = [
         Entry(kind: .raftKV) { _, _ in nil },
         Entry(kind: .data) { host, _ in host.data },
+        Entry(kind: .eventual) { host, id in
+            try host.eventual.start(as: id)
+            return host.eventual
+        },
         Entry(kind: nil) { host, _ in try host.startActors() },
         Entry(kind: .jobs) { host, id in try host.startJobs(as: id) },
     ]
@@ -45,6 +50,7 @@ package final class HostedServices: Sendable {
 
     /// It exists before the node starts, because the HTTP server is created with it.
     package let data: ClusterDataLog
+    package let eventual: EventualNodeService
     private let runtime: RuntimeConfiguration
     private let traces: NodeTraces
     private let echo: (@Sendable (String) -> Void)?
@@ -61,6 +67,7 @@ package final class HostedServices: Sendable {
     ) {
         self.node = ClusterNode(configuration: configuration, services: Self.kinds, log: log)
         self.data = ClusterDataLog(self.node)
+        self.eventual = EventualNodeService(self.node)
         self.runtime = runtime
         self.traces = traces
         self.echo = echo
@@ -98,6 +105,7 @@ package final class HostedServices: Sendable {
         try ActorNodeService(
             node: self.node,
             data: self.data,
+            eventual: self.eventual.store,
             recorder: self.traces.recorder,
             compile: { [checking = self.runtime.checking] in
                 try $0.compiled(checking: checking, timeZones: ProgramTimeZones.load)
@@ -114,7 +122,12 @@ package final class HostedServices: Sendable {
         return try JobManager(
             node: self.node,
             id: id,
-            runner: NodeProgramRunner(node: self.node, data: self.data, runtime: self.runtime),
+            runner: NodeProgramRunner(
+                node: self.node,
+                data: self.data,
+                eventual: self.eventual.store,
+                runtime: self.runtime
+            ),
             logs: self.logs,
             traces: self.traces,
             openJobsChanged: { actors?.follow($0) }

@@ -2,6 +2,7 @@ internal import ClusterService
 internal import ConnectorKit
 internal import DataCore
 internal import DataService
+internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 internal import JobManagement
@@ -13,6 +14,7 @@ internal import ProgramRuntime
 struct NodeProgramRunner: ProgramRunner {
     let node: ClusterNode
     let data: any DataLog
+    let eventual: (any EventualStore)?
     let runtime: RuntimeConfiguration
 
     func connectors(for parameters: [String: String]) -> any ConnectorResolver { self.runtime.connectors(parameters) }
@@ -45,6 +47,7 @@ struct NodeProgramRunner: ProgramRunner {
         options.ownOutputs = attempt.ownOutputs
         options.access = NodeAccess(node: self.node)
         options.data = self.data
+        options.eventual = self.eventual
         options.actors = .cluster(self.actors(of: attempt))
         return LocalProgram(program, connectors: connectors, options: options, observer: observer)
     }

@@ -3,7 +3,9 @@ package import ClusterService
 internal import CoreTypes
 internal import Credentials
 internal import DataService
+internal import Engine
 internal import Environment
+internal import EventualService
 internal import FoundationEssentials
 internal import Platform
 package import ProgramRuntime
@@ -28,6 +30,7 @@ package struct ProgramNodes: ClusterJoining {
 final class ProgramNode: ClusterMembership {
     let access: any ClusterAccess
     let data: any DataLog
+    var eventual: (any EventualStore)? { self.services.eventual.store }
     private let node: ClusterNode
     private let services: HostedServices
     private let directory: String
@@ -90,6 +93,7 @@ final class ProgramNode: ClusterMembership {
 
     /// Goes in order: others decide in place of this node, where they can, before it ends.
     func leave() {
+        self.services.eventual.handOver()
         let gone = Wakeup()
         let node = self.node
         let isAsked = AwaitedValue { () async -> Bool in

@@ -45,6 +45,10 @@ package final class LocalProgram: RunnableProgram {
         let failed = self.context.waitForAll()
         // A stream that took its last checkpoint when it was stopped has lost nothing: it has finished.
         if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }
+        if case .finished = outcome, failed == nil {
+            // Actors and jobs may have written since the last form.
+            do { try self.context.flushEventual() } catch { return .failed(error.message) }
+        }
         guard case .finished = outcome, let failed else { return outcome }
         // One that was cancelled has no reason.
         let reason = failed.failure.isEmpty ? "" : ": \(failed.failure)"

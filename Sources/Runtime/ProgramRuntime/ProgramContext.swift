@@ -53,6 +53,8 @@ final class ProgramContext: Sendable {
 
     var keepsData: Bool { self.program.keepsData }
 
+    var mayUseEventual: Bool { self.program.mayUseEventual }
+
     /// Whether the program keeps by itself what a cluster would, and so is the only node.
     var isClusterOfOne: Bool { self.membership.access == nil && self.keepsData && !self.program.joinsCluster }
 
@@ -135,7 +137,9 @@ final class ProgramContext: Sendable {
     func recordLimits(memoryBytes: Int64) -> MachineLimits {
         let part = max(Int(memoryBytes) / (4 * self.threadCount), Self.recordMemoryMinimum)
         let standard = min(MachineLimits().memoryBytes, part)
-        return self.machineLimits(memoryBytes: standard)
+        var limits = self.machineLimits(memoryBytes: standard)
+        limits.jobData = self.jobDataAccess()
+        return limits
     }
 
     /// What a machine may do that runs functions of the program, and knows of the world.

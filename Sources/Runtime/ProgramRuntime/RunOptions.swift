@@ -1,4 +1,5 @@
 package import DataService
+package import Engine
 package import Environment
 package import JobExecution
 package import JobsCore
@@ -42,6 +43,9 @@ package struct RunOptions: Sendable {
 
     /// The exact data of that cluster; nil: the program has its own.
     package var data: (any DataLog)?
+
+    /// The eventually consistent data of that cluster; nil if the program has its own.
+    package var eventual: (any EventualStore)?
 
     /// Whether that cluster runs the program's jobs, not this process.
     package var submitsJobs = false

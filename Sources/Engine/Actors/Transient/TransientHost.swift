@@ -46,6 +46,10 @@ struct TransientHost: ~Copyable, MachineHost {
     var wait: ClauseWait?
     var news: ClauseNews?
     var transaction = TransactionProgress()
+    var eventual = EventualCalls()
+
+    /// The program's eventually consistent collections that have been opened, by their handles.
+    var eventualHandles: [EventualHandle?] = []
 
     /// Buffers give back what a clause has needed beyond this.
     private static var keptBytes: Int { 64 << 10 }
@@ -109,6 +113,11 @@ struct TransientHost: ~Copyable, MachineHost {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
+        if unsafe arguments.first?.has(.handle) == true,
+            let value = try unsafe self.performEventual(builtin, arguments, at: range, in: &arena)
+        {
+            return value
+        }
         var value: Value?
         switch builtin {
         case .state: return self.state

@@ -108,7 +108,7 @@ extension EvaluationError.Code {
         switch self {
         case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled: false
         case .typeMismatch, .integerOverflow, .divisionByZero, .indexOutOfRange, .invalidArgument, .argumentCount,
-            .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host:
+            .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host, .unavailable:
             true
         }
     }

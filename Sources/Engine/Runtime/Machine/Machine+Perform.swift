@@ -86,7 +86,8 @@ extension Machine where Host: ~Copyable {
         case .hostWithCallback: return try self.performInHost(builtin, try self.hold(arguments))
         // The entries of a distributed map are not in its value.
         case .hostForDistributedMap:
-            guard arguments[0].dataForm == .map else { return try self.workspace.perform(builtin, arguments) }
+            let form = arguments[0].dataForm
+            guard form == .map || form == .set else { return try self.workspace.perform(builtin, arguments) }
             return try self.performInHost(builtin, arguments)
         case .machine where builtin == .emit:
             do throws(EvaluationError) {
@@ -105,6 +106,9 @@ extension Machine where Host: ~Copyable {
         let range = self.failingRange()
         let buffer = unsafe UnsafeBufferPointer(start: UnsafePointer(arguments.start), count: arguments.count)
         do throws(EvaluationError) {
+            if let value = try unsafe self.jobData?.perform(builtin, buffer, at: range, in: &self.workspace.arena) {
+                return value
+            }
             return try unsafe self.host.perform(builtin, buffer, at: range, in: &self.workspace.arena)
         } catch {
             throw error.code

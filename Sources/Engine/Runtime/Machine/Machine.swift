@@ -62,6 +62,9 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
 
     package var host: Host
 
+    /// Nil unless this machine runs functions of a job that name eventually consistent data.
+    let jobData: (any JobDataCalls)?
+
     /// That of the host, or `noPairs`.
     private(set) var pairCursor: UnsafeMutablePointer<PairCursor>
     /// A cursor that takes nothing.
@@ -75,6 +78,8 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     package init(program: CompiledProgram, limits: MachineLimits = MachineLimits(), host: consuming Host) {
         self.program = program
         self.workspace = Workspace(limits: limits, regexes: program.regexes)
+        self.jobData =
+            program.references.contains(where: \.isEventual) ? limits.jobData?.makeCalls(program.references) : nil
         self.stackCapacity = 256
         unsafe self.stack = .allocate(capacity: self.stackCapacity)
         unsafe self.stack.initialize(repeating: .nil, count: self.stackCapacity)

@@ -8,6 +8,9 @@ package struct MachineLimits: Hashable, Sendable {
     /// The only ones that functions can name: what is outside of the machine is the same for all of a job.
     package var timeZones = TimeZones()
 
+    /// Nil except for the functions of a job.
+    package var jobData: JobDataAccess?
+
     /// For tests: garbage is collected wherever it may be, and what was left behind is overwritten.
     package var isStressed = false
 

@@ -186,6 +186,7 @@ extension ProgramCompiler {
         do throws(EvaluationError) { reference = try DataReference(form, call) } catch {
             throw CompilationError("option-value", error.code.message, help: "", at: call.range)
         }
+        if reference.isEventual { self.parts.isRepeatable = false }
         if let known = self.parts.references.firstIndex(of: reference) { return known }
         self.parts.references.append(reference)
         return self.parts.references.count - 1

@@ -17,11 +17,18 @@ package struct DataReference: Hashable, Sendable {
     /// Whether a queue is the one of what was given out so often, and nobody has done.
     package private(set) var hasFailures = false
 
+    /// Whether it is a counter, a set, or a map with `:consistency 'eventual`.
+    package private(set) var isEventual: Bool
+
+    /// The value of `:replication`, or 0 without that option.
+    package private(set) var replication = 0
+
     /// - Throws: Its name or an option isn't one; such a value isn't known before the program runs.
     package init(_ form: DataForm, _ call: ConnectorCall) throws(EvaluationError) {
         let name = call.arguments.first ?? .nil
         self.form = form
         self.name = name.optionText ?? ""
+        self.isEventual = form == .counter || form == .set
         var problem = form.problem(withName: name)
         for option in call.options {
             problem = problem ?? form.problem(withOption: option.name, option.value)
@@ -30,9 +37,12 @@ package struct DataReference: Hashable, Sendable {
             case ("failures", .boolean(let hasFailures)): self.hasFailures = hasFailures
             case ("timeout", let span): self.timeoutMilliseconds = TimeSpan.milliseconds(of: span) ?? 1
             case ("lease", let span): self.leaseMilliseconds = TimeSpan.milliseconds(of: span) ?? 1
+            case ("consistency", let word): self.isEventual = word.optionText == "eventual"
+            case ("replication", .integer(let count)): self.replication = Int(count)
             default: break
             }
         }
+        if self.replication > 0, !self.isEventual { problem = problem ?? DataForm.replicatedStrongMap }
         if let problem {
             throw EvaluationError(.host(message: "\(problem.message); \(problem.help)"), at: call.range)
         }

@@ -301,6 +301,15 @@ extension Builtin {
             Row("watch-map", 2...2, "map function", .store(.map), [.writes, .callback], .topLevel, .handler)
         case .transaction:
             Row("distributed-transaction", 1...2, "[options] function", .transaction, .writes, .transactional, .handler)
+
+        // Eventually consistent data
+        case .incrementCounter:
+            Row("increment!", 1...3, "counter [key] [amount]", .store(.counter), .writes, .transactional, .host)
+        case .decrementCounter:
+            Row("decrement!", 1...3, "counter [key] [amount]", .store(.counter), .writes, .transactional, .host)
+        case .counterValue: Row("get-value", 1...1, "counter", .store(.counter), .reads, .transactional, .host)
+        case .addMember: Row("add!", 2...2, "set value", .store(.set), [.writes, .serializes], .transactional, .host)
+        case .members: Row("members", 1...1, "set", .store(.set), .reads, .transactional, .host)
         }
     }
 }

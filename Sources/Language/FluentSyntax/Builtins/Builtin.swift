@@ -181,6 +181,11 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case isPermanentFailure
     case scanMap
     case watchMap
+    case incrementCounter
+    case decrementCounter
+    case counterValue
+    case addMember
+    case members
 }
 
 extension Builtin {

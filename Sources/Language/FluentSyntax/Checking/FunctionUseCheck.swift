@@ -31,6 +31,7 @@ struct FunctionUseCheck {
     /// Globals and locals whose value is bound to this process, with the word for it.
     private var boundGlobals: [String: String] = [:]
     private var boundLocals: [Int: String] = [:]
+    private var namesEventual = false
     private var diagnostics = DiagnosticList()
 
     init(source: SourceFile, forms: [Expression]) {
@@ -114,6 +115,7 @@ struct FunctionUseCheck {
             if let handler { self.visit(handler.body, owner, tail: tail) }
             if let cleanup { self.visit(cleanup, owner) }
         case .connector(_, let arguments, let options):
+            if expression.mayBeEventual { self.namesEventual = true }
             for argument in arguments { self.visit(argument, owner) }
             for option in options { self.visit(option.value, owner) }
         case .define(_, let value): self.visit(value, owner)
@@ -232,6 +234,7 @@ struct FunctionUseCheck {
         case .builtin(.submitJob, _): "a job handle"
         case .builtin(.jobWaitCompletion, _): "a promise"
         case .builtin(.raftNode, _): "a Raft node"
+        case .connector where value.mayBeEventual: nil
         case .connector(let name, _, _): DataForm(rawValue: name)?.noun
         case .global(let name): self.boundGlobals[name]
         case .variable(let variable): self.boundLocals[variable.id]
@@ -358,7 +361,9 @@ struct FunctionUseCheck {
             guard isBound, reported.insert(use.range).inserted else { continue }
             self.reportTravel(use.name, word, at: use.range)
         }
-        self.checkHosts(self.hosts, in: "a job", "not-in-job", advice: \.adviceInJob) { owner, _ in owner.isJob }
+        // A strong map in a job is reported above, because it can't travel.
+        let refusedInJobs = self.hosts.filter { !(self.namesEventual && $0.builtin.acceptsEventual) }
+        self.checkHosts(refusedInJobs, in: "a job", "not-in-job", advice: \.adviceInJob) { owner, _ in owner.isJob }
         let others = self.hosts.filter { !$0.builtin.worksInActors }
         self.checkHosts(others, in: "an actor", "not-in-actor", advice: \.adviceInActor) { owner, _ in
             owner == .actor || owner == .supervisor

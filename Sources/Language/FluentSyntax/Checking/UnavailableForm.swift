@@ -7,9 +7,6 @@ enum UnavailableForm {
     /// What does the same, exactly.
     static func advice(on name: String) -> String? {
         switch name {
-        case "distributed-counter", "increment!", "decrement!", "get-value":
-            "(update! m key inc) counts in a distributed-map, and get reads the count"
-        case "distributed-set", "add!": "keep the elements as keys of a distributed-map: (put! m element true)"
         case "delete!": "write (remove! m key)"
         case "lock!", "unlock!": "write (with-lock lock body…)"
         default: nil
@@ -20,8 +17,7 @@ enum UnavailableForm {
         // Actors, beside those of `ActorForms`.
         "define-actor", "stop-actor", "register-actor", "migrate-actor", "sender",
         // Replicated data.
-        "distributed-set", "distributed-counter", "delete!", "peek!", "increment!", "decrement!", "add!", "get-value",
-        "lock!", "unlock!",
+        "delete!", "peek!", "lock!", "unlock!",
         // Fault tolerance.
         "define-health-check", "define-circuit-breaker", "with-circuit-breaker", "remote-call",
         // Services.

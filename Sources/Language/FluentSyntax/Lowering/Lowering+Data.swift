@@ -15,7 +15,6 @@ extension Lowering {
             self.report(problem, at: arguments[0].range)
         }
         var options: [JobForm.Option] = []
-        var problems: [(problem: DataForm.Problem, range: SourceRange)] = []
         for option in written {
             let value = self.lower(option.value)
             guard form.optionNames.contains(option.name) else {
@@ -24,18 +23,18 @@ extension Lowering {
             }
             options.append(JobForm.Option(name: option.name, value: value))
             if let problem = value.constant.flatMap({ form.problem(withOption: option.name, $0) }) {
-                problems.append((problem, option.value.range))
+                self.report(problem, at: option.value.range)
             }
         }
-        // What this build doesn't have may have other options.
-        let refused = problems.filter { $0.problem.isOfLaterBuild }
-        for found in refused.isEmpty ? problems : refused { self.report(found.problem, at: found.range) }
+        let isStrong = options.allSatisfy { $0.name != "consistency" || $0.value.constant?.optionText == "strong" }
+        if form == .map, isStrong, let replication = options.first(where: { $0.name == "replication" }) {
+            self.report(DataForm.replicatedStrongMap, at: replication.value.range)
+        }
         return Expression(.connector(name: form.rawValue, arguments: arguments, options: options), range: range)
     }
 
     private mutating func report(_ problem: DataForm.Problem, at range: SourceRange) {
-        let code = problem.isOfLaterBuild ? "not-available" : "option-value"
-        self.diagnostics.error(code, problem.message, help: problem.help, at: range)
+        self.diagnostics.error("option-value", problem.message, help: problem.help, at: range)
     }
 
     private static let transactionUsage = "(distributed-transaction :timeout 30000 (lambda () body…))"

@@ -81,6 +81,8 @@ extension Lowering {
         case nil: break
         }
         if UnavailableForm.contains(name) { return true }
+        // Released programs may send a message of this name.
+        if name == Builtin.members.name { return nil }
         if ConnectorName(rawValue: name) != nil || StreamSetting(rawValue: name) != nil { return nil }
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature

@@ -26,6 +26,9 @@ extension Program {
         }
     }
 
+    /// Whether it names data that may be eventually consistent.
+    package var mayUseEventual: Bool { self.forms.contains { $0.containsAny { $0.mayBeEventual } } }
+
     /// Says, at the first job, that none of several jobs will run, since none is ever submitted; nil if that isn't so.
     ///
     /// One job alone is submitted by itself.

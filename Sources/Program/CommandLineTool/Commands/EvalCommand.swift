@@ -58,6 +58,7 @@ struct EvalCommand: ToolCommand {
             let cluster = RemoteCluster(try self.server.client())
             options.access = cluster
             options.data = cluster
+            options.eventual = cluster.makeEventualStore()
         } catch {
             console.note("error: \(error)")
             return .refused

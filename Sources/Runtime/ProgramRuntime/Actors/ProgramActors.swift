@@ -123,6 +123,7 @@ final class ProgramActors: Sendable {
     private func startSystem(on log: any DataLog, in context: ProgramContext) throws -> ActorSystem {
         var surroundings = ActorSurroundings { [observer = context.observer] in observer.tell($0) }
         surroundings.recorder = context.options.trace?.recorder
+        surroundings.eventual = try context.eventualStoreForActors()
         surroundings.directory = context.data.directory
         let system = try ActorSystem(
             program: self.program,

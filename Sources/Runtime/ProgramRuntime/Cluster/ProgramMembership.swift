@@ -1,5 +1,6 @@
 package import ClusterService
 package import DataService
+package import Engine
 internal import Synchronization
 
 /// A program's place in a cluster that it has joined.
@@ -8,6 +9,7 @@ package protocol ClusterMembership: Sendable {
 
     /// The exact data of the cluster.
     var data: any DataLog { get }
+    var eventual: (any EventualStore)? { get }
     func leave()
 }
 
@@ -32,6 +34,8 @@ final class ProgramMembership: Sendable {
 
     /// The exact data of the cluster that was joined.
     var data: (any DataLog)? { self.joined.withLock { $0?.data } }
+
+    var eventual: (any EventualStore)? { self.joined.withLock { $0?.eventual } }
 
     /// - Throws: It is a member already, or can't be one.
     func join(_ make: () throws(ClusterError) -> any ClusterMembership) throws(ClusterError) {

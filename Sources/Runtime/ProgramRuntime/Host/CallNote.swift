@@ -42,7 +42,7 @@ struct CallNote {
         static let end = Fingerprint(hash: 0)
     }
 
-    private enum Tag: UInt8 { case value, lastArgument, invalidArgument, typeMismatch, otherFailure }
+    private enum Tag: UInt8 { case value, lastArgument, invalidArgument, typeMismatch, otherFailure, unavailable }
 
     let call: Fingerprint
     let outcome: Outcome
@@ -59,6 +59,7 @@ struct CallNote {
             case .failure(.invalidArgument(let operation, let reason)): (.invalidArgument, [operation, reason])
             case .failure(.typeMismatch(let operation, let expected, let found)):
                 (.typeMismatch, [operation, expected, found])
+            case .failure(.unavailable(let message)): (.unavailable, [message])
             case .failure(let code): (.otherFailure, [code.message])
             }
         writer.write(tag.rawValue)
@@ -80,6 +81,7 @@ struct CallNote {
                 try .typeMismatch(operation: reader.readText(), expected: reader.readText(), found: reader.readText())
             )
         case .otherFailure: self.outcome = .failure(.host(message: try reader.readText()))
+        case .unavailable: self.outcome = .failure(.unavailable(try reader.readText()))
         case nil: throw .invalid("a note", offset: 4)
         }
     }

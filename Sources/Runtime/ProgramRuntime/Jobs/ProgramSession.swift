@@ -1,5 +1,7 @@
 internal import CoreTypes
+internal import Engine
 internal import Environment
+internal import EventualService
 internal import FluentSyntax
 internal import JobExecution
 internal import JobsCore
@@ -124,6 +126,7 @@ package final class ProgramSession: Sendable {
         options.actors = .nowhere(
             "a program with streams has no actors or exact data on a cluster: submit two programs"
         )
+        options.eventual = RemoteEventualStore.ofParent
         options.only = SubmittedJob(description.job, optionValues: description.optionValues)
         options.settings = description.settings
         options.streaming.stateDirectory = self.stateDirectory

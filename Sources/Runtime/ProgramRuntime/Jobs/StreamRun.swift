@@ -29,7 +29,9 @@ extension ProgramContext {
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
         let limits = self.recordLimits(memoryBytes: memoryBytes)
         let parallelism = try self.parallelism(of: stream)
-        let order = StreamAssembly.order(of: planned, endpoints.sources, mayBeginAgain: self.isAlone(parallelism))
+        // A restart with another order would repeat the increments of eventually consistent data.
+        let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual
+        let order = StreamAssembly.order(of: planned, endpoints.sources, mayBeginAgain: mayRestart)
         let compile: @Sendable (TimeOrder?) throws(EvaluationError) -> CompiledStream = {
             [options] order throws(EvaluationError) in
             try StreamAssembly.compile(

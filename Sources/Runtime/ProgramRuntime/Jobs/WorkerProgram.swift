@@ -2,6 +2,7 @@ package import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
 internal import Engine
+internal import EventualService
 package import FluentSyntax
 internal import JobPlan
 internal import JobExecution
@@ -161,5 +162,6 @@ extension MachineLimits {
     fileprivate init(_ description: JobDescription) {
         self.init(steps: description.recordSteps, memoryBytes: description.recordMemoryBytes)
         self.timeZones = TimeZones(data: description.timeZones)
+        self.jobData = JobDataAccess { .success(RemoteEventualStore.ofParent) }
     }
 }

@@ -36,7 +36,8 @@ package struct JobSimulation {
     private let context: ProgramContext
 
     init(_ planned: PlannedJob, _ context: ProgramContext) throws(EvaluationError) {
-        let limits = context.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
+        var limits = context.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
+        limits.jobData = JobDataAccess { .failure(EventualCalls.notSimulated) }
         self.name = planned.definition.name
         self.job = try context.compile(planned, limits)
         var endpoints = try context.endpoints(of: planned.definition)

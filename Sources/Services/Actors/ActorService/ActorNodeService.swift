@@ -46,6 +46,7 @@ package final class ActorNodeService: NodeService, DataFollower {
 
     private let node: ClusterNode
     private let data: ClusterDataLog
+    private let eventual: (any EventualStore)?
     private let compile: Compiler
     private let recorder: SpanRecorder
     private let output: @Sendable (ActorStep.Line, _ job: UInt64) -> Void
@@ -63,12 +64,14 @@ package final class ActorNodeService: NodeService, DataFollower {
     package init(
         node: ClusterNode,
         data: ClusterDataLog,
+        eventual: (any EventualStore)?,
         recorder: SpanRecorder,
         compile: @escaping Compiler,
         output: @escaping @Sendable (ActorStep.Line, _ job: UInt64) -> Void
     ) throws(EnvironmentError) {
         self.node = node
         self.data = data
+        self.eventual = eventual
         self.compile = compile
         self.recorder = recorder
         self.output = output
@@ -188,6 +191,7 @@ package final class ActorNodeService: NodeService, DataFollower {
             let (actors, limits) = try self.compile(program)
             var surroundings = ActorSurroundings { [output = self.output, job = program.job] in output($0, job) }
             surroundings.recorder = self.recorder
+            surroundings.eventual = self.eventual
             surroundings.directory = self.node.configuration.directory
             surroundings.isLate =
                 self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true

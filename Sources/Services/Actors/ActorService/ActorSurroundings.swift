@@ -18,6 +18,9 @@ package struct ActorSurroundings: Sendable {
     /// Nil where this process runs all actors that aren't durable.
     package var transmit: (@Sendable (_ frame: [UInt8], _ node: UInt32) -> Void)?
 
+    /// The eventually consistent data of this process.
+    package var eventual: (any EventualStore)?
+
     /// Whether other nodes may have run the actors before this one: then some are about to come from there.
     package var isLate = false
 

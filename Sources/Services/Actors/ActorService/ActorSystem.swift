@@ -285,7 +285,8 @@ package final class ActorSystem: DataFollower {
     private func run(_ turn: TurnScheduler.Turn, by worker: inout Worker) -> DataRequest? {
         let types = worker.actors.types
         let record = turn.row.flatMap { try? ActorRecord($0.value) }
-        guard var actor = ActorTurn(turn.mailbox, record, types: types, reading: LogCopy(log: self.log)) else {
+        let source = LogCopy(log: self.log, eventual: self.surroundings.eventual)
+        guard var actor = ActorTurn(turn.mailbox, record, types: types, reading: source) else {
             // Its letters wait for a version that has it.
             self.note(ActorTurn.obstacle(turn.mailbox, record, types: types), after: Self.patience)
             self.pause { self.release(turn, nil) }
@@ -317,6 +318,7 @@ package final class ActorSystem: DataFollower {
         case .done:
             Failpoint.turnCommitted.reach()
             // Before anybody sees what came of the turn.
+            self.surroundings.eventual?.apply(actor.eventualWrites)
             for line in actor.lines { self.surroundings.tell(line) }
             for node in actor.chosenNodes where self.state.withLock({ $0.nodeNames[node] == nil }) {
                 let advice = "name one that 'weir nodes' lists, or start one with --label name=\(node)"

@@ -7,6 +7,7 @@ internal import FluentSyntax
 /// The exact data that steps of actors read: this process's copy of them.
 struct LogCopy: ActorSource {
     let log: any DataLog
+    let eventual: (any EventualStore)?
 
     func row(at place: DataPlace) throws(EvaluationError.Code) -> DataRow? {
         try self.look { $0.row(at: place) }

@@ -19,10 +19,10 @@ package final class TransientSystem: Sendable {
     private final class Lane: Sendable {
         let actors: Mutex<TransientActors>
 
-        init(_ actors: CompiledActors, _ setting: ActorLane.Setting, seed: UInt64, log: any DataLog, board: LaneBoard) {
+        init(_ actors: CompiledActors, _ setting: ActorLane.Setting, seed: UInt64, source: LogCopy, board: LaneBoard) {
             // Other lanes don't wait for a long clause.
             self.actors = Mutex(TransientActors(actors, setting, seed: seed) { board.summon() })
-            self.actors.withLock { $0.read(from: LogCopy(log: log)) }
+            self.actors.withLock { $0.read(from: source) }
         }
     }
 
@@ -62,9 +62,10 @@ package final class TransientSystem: Sendable {
             )
         )
         (self.program, self.log, self.clock, self.surroundings, self.board) = (program, log, clock, surroundings, board)
+        let source = LogCopy(log: log, eventual: surroundings.eventual)
         self.lanes = (0..<count).map { number in
             let own = ActorLane.Setting(program: program, number: number, laneCount: count, limits: setting.limits)
-            return Lane(actors, own, seed: entropy.next(), log: log, board: board)
+            return Lane(actors, own, seed: entropy.next(), source: source, board: board)
         }
         if surroundings.isLate { board.state.withLock { $0.schedule.add(.homes(.unknown)) } }
         self.writer = try JournalWriter(
