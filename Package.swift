@@ -196,6 +196,14 @@ let services: [Target] = [
             "Platform",
         ]
     ),
+    target("Services/Eventual/EventualCore", ["CoreTypes", "FluentSyntax", "Engine"]),
+    target(
+        "Services/Eventual/EventualService",
+        [
+            "CoreTypes", "FluentSyntax", "Engine", "ClusterCore", "ClusterService", "Compression", "Environment",
+            "Platform", "EventualCore",
+        ]
+    ),
     target(
         "Services/Actors/ActorsCore",
         ["CoreTypes", "WireFormat", "FluentSyntax", "Engine", "DataCore", deque, heap]
@@ -259,7 +267,7 @@ let runtime: [Target] = [
             "CoreTypes", "WireFormat", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment",
             "ClusterCore", "ClusterService", "Credentials", "RaftKV", "Platform", "Storage", "SecureChannels",
             "WorkerService", "JobExecution", "Telemetry", "PathCalls", "ActorsCore", "ActorService", "ActorSimulation",
-            "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls",
+            "DataCore", "DataService", "ServingCore", "ServingService", "HTTPCore", "HTTPCalls", "EventualService",
         ]
     ),
     target(
@@ -267,7 +275,7 @@ let runtime: [Target] = [
         [
             "CoreTypes", "FluentSyntax", "JobPlan", "JobsCore", "ConnectorKit", "Engine", "Environment", "ClusterCore",
             "ClusterService", "Credentials", "RaftKV", "Platform", "JobExecution", "JobManagement", "ProgramRuntime",
-            "Telemetry", "ActorService", "DataCore", "DataService", "ServingService",
+            "Telemetry", "ActorService", "DataCore", "DataService", "ServingService", "EventualService",
         ],
         isCold: true
     ),
@@ -288,7 +296,7 @@ let programs: [Target] = [
         [
             "CoreTypes", "ClusterCore", "ClusterService", "JobsCore", "JobExecution", "JobManagement", "RaftKV",
             "DataCore", "DataService", "ProgramRuntime", "SecureChannels", "Environment", "Platform", "Telemetry",
-            http1,
+            "Engine", "EventualService", http1,
         ] + nio,
         isCold: true
     ),
@@ -298,7 +306,7 @@ let programs: [Target] = [
             "CoreTypes", "ClusterCore", "JobsCore", "RaftKV", "ClusterService", "Environment", "Platform",
             "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
-            "DataService", "ServingCore", "ServingService", "APIClient", "WebAssets", hummingbird, hummingbirdCore,
+            "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird, hummingbirdCore,
             httpTypes, logging, http1,
         ] + nio
     ),
@@ -362,6 +370,10 @@ let testTargets: [Target] = [
         ["ActorSimulation", "ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]
     ),
     tests("ServingCoreTests", ["ServingCore", "Engine", "FluentSyntax", "CoreTypes"]),
+    tests(
+        "EventualTests",
+        ["EventualCore", "EventualService", "Engine", "FluentSyntax", "CoreTypes", "Environment", "Simulation"]
+    ),
     tests("RaftKVTests", ["RaftKV", "ClusterCore", "CoreTypes"]),
     tests(
         "ClusterServiceTests",
@@ -526,6 +538,7 @@ let fuzzTargets: [Target] =
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),
+        fuzz("Eventual", ["EventualCore", "EventualService"]),
         fuzz("Letters", ["ActorsCore", "Engine", "FluentSyntax"]),
         fuzz("Services", ["ServingCore", "Engine", "FluentSyntax"]),
         fuzz("History", ["CommandLineTool", "Engine", "JobPlan"]),

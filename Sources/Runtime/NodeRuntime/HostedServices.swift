@@ -6,6 +6,7 @@ internal import DataCore
 package import DataService
 internal import Engine
 internal import Environment
+package import EventualService
 internal import JobManagement
 internal import JobsCore
 package import ProgramRuntime
@@ -38,6 +39,10 @@ package final class HostedServices: Sendable {
         Entry(kind: .data) { host, _ in host.data },
         Entry(kind: .serving) { host, id in host.startServing(as: id) },
         Entry(kind: nil) { host, _ in try WorkerStoreService(node: host.node, data: host.data) },
+        Entry(kind: .eventual) { host, id in
+            try host.eventual.start(as: id)
+            return host.eventual
+        },
         Entry(kind: nil) { host, _ in try host.startActors() },
         Entry(kind: .jobs) { host, id in try host.startJobs(as: id) },
     ]
@@ -48,6 +53,7 @@ package final class HostedServices: Sendable {
 
     /// It exists before the node starts, because the HTTP server is created with it.
     package let data: ClusterDataLog
+    package let eventual: EventualNodeService
     private let runtime: RuntimeConfiguration
     private let traces: NodeTraces
     private let echo: (@Sendable (String) -> Void)?
@@ -64,6 +70,7 @@ package final class HostedServices: Sendable {
     ) {
         self.node = ClusterNode(configuration: configuration, services: Self.kinds, log: log)
         self.data = ClusterDataLog(self.node)
+        self.eventual = EventualNodeService(self.node)
         self.runtime = runtime
         self.traces = traces
         self.echo = echo
@@ -115,6 +122,7 @@ package final class HostedServices: Sendable {
         return try ActorNodeService(
             node: self.node,
             data: self.data,
+            eventual: self.eventual.store,
             recorder: self.traces.recorder,
             tasks: serving.host,
             compile: { [checking = self.runtime.checking] in
@@ -132,7 +140,13 @@ package final class HostedServices: Sendable {
         return try JobManager(
             node: self.node,
             id: id,
-            runner: NodeProgramRunner(node: self.node, data: self.data, runtime: self.runtime, serving: self.serving),
+            runner: NodeProgramRunner(
+                node: self.node,
+                data: self.data,
+                eventual: self.eventual.store,
+                runtime: self.runtime,
+                serving: self.serving
+            ),
             logs: self.logs,
             traces: self.traces,
             openJobsChanged: { actors?.follow($0) }

@@ -2,6 +2,7 @@ internal import ClusterService
 internal import ConnectorKit
 internal import DataCore
 internal import DataService
+internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 internal import JobManagement
@@ -14,6 +15,7 @@ internal import ServingService
 struct NodeProgramRunner: ProgramRunner {
     let node: ClusterNode
     let data: any DataLog
+    let eventual: (any EventualStore)?
     let runtime: RuntimeConfiguration
     let serving: ServingNodeService?
 
@@ -53,6 +55,7 @@ struct NodeProgramRunner: ProgramRunner {
         options.access = NodeAccess(node: self.node)
         options.serving = self.serving
         options.data = self.data
+        options.eventual = self.eventual
         options.actors = .cluster(self.actors(of: attempt))
         return LocalProgram(program, connectors: connectors, options: options, observer: observer)
     }

@@ -58,6 +58,8 @@ final class ProgramContext: Sendable {
 
     var isJournaled: Bool { self.program.isJournaled }
 
+    var mayUseEventual: Bool { self.program.mayUseEventual }
+
     var lambdaIndex: LambdaIndex {
         self.lambdas.withLock { lambdas in
             let known = lambdas ?? LambdaIndex(self.program)
@@ -139,7 +141,9 @@ final class ProgramContext: Sendable {
     func recordLimits(memoryBytes: Int64) -> MachineLimits {
         let part = max(Int(memoryBytes) / (4 * self.threadCount), Self.recordMemoryMinimum)
         let standard = min(MachineLimits().memoryBytes, part)
-        return self.machineLimits(memoryBytes: standard)
+        var limits = self.machineLimits(memoryBytes: standard)
+        limits.jobData = self.jobDataAccess()
+        return limits
     }
 
     /// What a machine may do that runs functions of the program, and knows of the world.

@@ -1,4 +1,5 @@
 package import DataService
+package import Engine
 package import Environment
 package import JobExecution
 package import JobsCore
@@ -53,6 +54,9 @@ package struct RunOptions: Sendable {
     /// The store that jobs use in a worker process of a node, and the job of the cluster that the worker belongs to.
     package var jobData: (any DataLog)?
     package var clusterJob: UInt64?
+
+    /// The eventually consistent data of that cluster; nil if the program has its own.
+    package var eventual: (any EventualStore)?
 
     /// Whether that cluster runs the program's jobs, not this process.
     package var submitsJobs = false

@@ -46,6 +46,10 @@ struct TransientHost: ~Copyable, MachineHost {
     var wait: ClauseWait?
     var news: ClauseNews?
     var transaction = TransactionProgress()
+    var eventual = EventualCalls()
+
+    /// The program's eventually consistent collections that have been opened, by their handles.
+    var eventualHandles: [EventualHandle?] = []
 
     /// Nil in a simulation.
     var environment: (any ServiceEnvironment)?
@@ -147,6 +151,11 @@ struct TransientHost: ~Copyable, MachineHost {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
+        if unsafe arguments.first?.has(.handle) == true,
+            let value = try unsafe self.performEventual(builtin, arguments, at: range, in: &arena)
+        {
+            return value
+        }
         var value: Value?
         switch builtin {
         case .state: return self.state

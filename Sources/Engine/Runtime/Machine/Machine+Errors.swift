@@ -110,7 +110,7 @@ extension EvaluationError.Code {
         switch self {
         case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled, .lookupFailed: false
         case .typeMismatch, .integerOverflow, .divisionByZero, .indexOutOfRange, .invalidArgument, .argumentCount,
-            .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host, .call:
+            .noMatch, .thrown, .undefined, .regexLimit, .unsetParameter, .host, .call, .unavailable:
             true
         }
     }

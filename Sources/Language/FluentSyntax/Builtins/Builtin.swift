@@ -212,6 +212,11 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case httpGet
     case httpPost
     case httpRequest
+    case incrementCounter
+    case decrementCounter
+    case counterValue
+    case addMember
+    case members
 }
 
 extension Builtin {

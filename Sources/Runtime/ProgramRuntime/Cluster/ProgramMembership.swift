@@ -1,5 +1,6 @@
 package import ClusterService
 package import DataService
+package import Engine
 package import ServingService
 internal import Synchronization
 
@@ -10,6 +11,7 @@ package protocol ClusterMembership: Sendable {
     /// The exact data of the cluster.
     var data: any DataLog { get }
     var serving: ServingNodeService? { get }
+    var eventual: (any EventualStore)? { get }
     func leave()
 }
 
@@ -54,6 +56,8 @@ final class ProgramMembership: Sendable {
             return groups
         }
     }
+
+    var eventual: (any EventualStore)? { self.joined.withLock { $0?.eventual } }
 
     /// - Throws: It is a member already, or can't be one.
     func join(_ make: () throws(ClusterError) -> any ClusterMembership) throws(ClusterError) {

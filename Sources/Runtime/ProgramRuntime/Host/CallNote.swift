@@ -42,7 +42,7 @@ struct CallNote {
         static let end = Fingerprint(hash: 0)
     }
 
-    private enum Tag: UInt8 { case value, lastArgument, invalidArgument, typeMismatch, otherFailure, call = 6 }
+    private enum Tag: UInt8 { case value, lastArgument, invalidArgument, typeMismatch, otherFailure, unavailable, call }
 
     let call: Fingerprint
     let outcome: Outcome
@@ -61,6 +61,7 @@ struct CallNote {
                 (.typeMismatch, [operation, expected, found])
             case .failure(.call(let failure)):
                 (.call, [failure.kind.rawValue, failure.message, failure.retryAfterMilliseconds.map { "\($0)" } ?? ""])
+            case .failure(.unavailable(let message)): (.unavailable, [message])
             case .failure(let code): (.otherFailure, [code.message])
             }
         writer.write(tag.rawValue)
@@ -90,6 +91,7 @@ struct CallNote {
                 retryAfterMilliseconds: Int64(delay)
             )
             self.outcome = .failure(.call(failure))
+        case .unavailable: self.outcome = .failure(.unavailable(try reader.readText()))
         case nil: throw .invalid("a note", offset: 4)
         }
     }

@@ -3,6 +3,7 @@ internal import JobsCore
 internal import CoreTypes
 internal import DataService
 internal import Engine
+internal import EventualService
 package import FluentSyntax
 internal import JobPlan
 internal import JobExecution
@@ -170,5 +171,6 @@ extension MachineLimits {
     fileprivate init(_ description: JobDescription) {
         self.init(steps: description.recordSteps, memoryBytes: description.recordMemoryBytes)
         self.timeZones = TimeZones(data: description.timeZones)
+        self.jobData = JobDataAccess { .success(RemoteEventualStore.ofParent) }
     }
 }

@@ -47,6 +47,7 @@ package final class ActorNodeService: NodeService, DataFollower {
     private let node: ClusterNode
     private let data: ClusterDataLog
     private let tasks: any TaskHosts
+    private let eventual: (any EventualStore)?
     private let compile: Compiler
     private let recorder: SpanRecorder
     private let output: @Sendable (ActorStep.Line, _ job: UInt64) -> Void
@@ -64,6 +65,7 @@ package final class ActorNodeService: NodeService, DataFollower {
     package init(
         node: ClusterNode,
         data: ClusterDataLog,
+        eventual: (any EventualStore)?,
         recorder: SpanRecorder,
         tasks: any TaskHosts,
         compile: @escaping Compiler,
@@ -72,6 +74,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         self.node = node
         self.data = data
         self.tasks = tasks
+        self.eventual = eventual
         self.compile = compile
         self.recorder = recorder
         self.output = output
@@ -192,6 +195,7 @@ package final class ActorNodeService: NodeService, DataFollower {
             var surroundings = ActorSurroundings { [output = self.output, job = program.job] in output($0, job) }
             surroundings.recorder = self.recorder
             surroundings.environment = self.tasks.hosting(ofJob: program.job, log: self.data)
+            surroundings.eventual = self.eventual
             surroundings.directory = self.node.configuration.directory
             surroundings.isLate =
                 self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true
