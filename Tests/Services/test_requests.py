@@ -212,6 +212,18 @@ class Requests(harness.WithDirectory):
             events = (line for line in lines if line.startswith(b"data: "))
             self.assertEqual([next(events) for _ in range(50)], [b'data: {"key":"k","value":%d}\n' % number for number in range(50)])
 
+    def test_a_stream_receives_the_changes_of_an_eventual_map(self):
+        with serving.connect(self.web) as connection:
+            connection.sendall(b"GET /likes HTTP/1.1\r\n\r\n")
+            lines = connection.makefile("rb")
+            self.assertEqual(lines.readline(), b"HTTP/1.1 200 OK\r\n")
+            self.assertEqual([self.ask("POST", "/likes/a").json for _ in range(3)], [1, 2, 3])
+            events = (line for line in lines if line.startswith(b"data: "))
+            self.assertEqual([next(events) for _ in range(3)], [b'data: ["a",%d]\n' % number for number in (1, 2, 3)])
+
+    def test_a_handler_calls_a_web_server(self):
+        self.assertEqual(self.ask("GET", f"/proxy?url=http://{self.web}/count/none").json, 0)
+
     # Static files
 
     def test_static_files_are_served_with_their_types(self):

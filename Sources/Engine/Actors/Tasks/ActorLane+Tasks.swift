@@ -161,14 +161,8 @@ extension ActorLane {
         var needsHeartbeat = stream.head != nil
         switch exchange(&stream.isIdle, with: false) ? self.machine.host.takeCallOutcome() : nil {
         case .changes(let changes, let version):
-            stream.seen = version
-            stream.pending = changes.flatMap { change in
-                stream.watches.indices.filter {
-                    stream.watches[$0].map == change.map && stream.watches[$0].since < change.version
-                }
-                .map { ($0, change) }
-            }.reversed()
-            needsHeartbeat = changes.isEmpty
+            do { try stream.schedule(changes, through: version) } catch { throw EvaluationError(error, at: range) }
+            needsHeartbeat = stream.pending.isEmpty
         case .failure(let code): throw EvaluationError(code, at: range)
         case .value, .built, nil: break
         }
@@ -178,8 +172,7 @@ extension ActorLane {
         if let due { return (.callback(watch: due.watch, due.change), nil) }
         guard needsHeartbeat || !stream.watches.isEmpty else { return (nil, .streamEnded) }
         // A comment keeps proxies from closing the connection, and reveals a client that has disappeared.
-        let maps = stream.watches.map(\.map)
-        let request = needsHeartbeat ? task.write(event: Array(":\n\n".utf8)) : .changes(maps: maps, after: stream.seen)
+        let request = needsHeartbeat ? task.write(event: Array(":\n\n".utf8)) : stream.poll
         throw self.machine.host.suspension(for: .external(ExternalCall(request, deadline: .max)), at: range)
     }
 }

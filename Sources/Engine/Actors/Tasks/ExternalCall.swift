@@ -14,8 +14,10 @@ package struct ExternalCall: Sendable {
         case entry(DataPlace, timeoutMilliseconds: Int64)
         /// The keys of a map that start with an encoded prefix, or its pairs of key and value.
         case rows(DataReference, prefix: [UInt8], hasValues: Bool)
-        /// The next changes of some maps; with no maps, only the current version.
-        case changes(maps: [String], after: UInt64)
+        /// The next changes of some strong maps; with no maps at all, only the current version.
+        ///
+        /// The call also ends, without changes, when one of the cursors is outdated.
+        case changes(maps: [String], after: UInt64, eventual: [EventualCursor])
         /// Bytes for an event stream, preceded by the head of its response if that has not been sent.
         case event(head: OutgoingResponse?, [UInt8])
         /// A builtin that another component evaluates; `arguments` is an encoded list.
@@ -59,6 +61,10 @@ package enum CallOutcome: Sendable {
     case built(@Sendable (inout Arena) throws(EvaluationError.Code) -> Value)
     case changes([Change], through: UInt64)
     case failure(EvaluationError.Code)
+
+    package static func lostChanges(of map: String) -> EvaluationError.Code {
+        .host(message: "watch-map missed changes of \(map), because it was too slow; the client must reconnect")
+    }
 
     package func value(in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         switch self {

@@ -2,13 +2,25 @@ internal import FluentSyntax
 
 /// The state of the task that a machine is running.
 struct TaskContext {
+    /// One call of `watch-map`.
+    struct Watch {
+        let map: String
+
+        /// The number under which the machine holds the callback.
+        let function: Int
+        let range: SourceRange
+
+        /// A strong map has the version after which changes are reported, and an eventual map has a cursor.
+        var since = UInt64.max
+        var cursor: EventualCursor?
+    }
+
     /// The state of an `(events …)` response.
     struct Stream {
         /// Nil once it has been sent.
         var head: OutgoingResponse?
 
-        /// The callbacks of `watch-map`, by the number under which the machine holds them.
-        var watches: [(map: String, function: Int, since: UInt64, range: SourceRange)] = []
+        var watches: [Watch] = []
 
         /// All changes up to this version have been fetched.
         var seen = UInt64.max
@@ -18,6 +30,28 @@ struct TaskContext {
 
         /// Whether the task waits between two callbacks, and not at an instruction.
         var isIdle = false
+
+        /// The call that waits for the next changes.
+        var poll: ExternalCall.Request {
+            let maps = self.watches.filter { $0.cursor == nil }.map(\.map)
+            return .changes(maps: maps, after: self.seen, eventual: self.watches.compactMap(\.cursor))
+        }
+
+        /// Makes the callbacks due for the changes of strong maps up to a version, and for those of eventual maps.
+        mutating func schedule(_ changes: [CallOutcome.Change], through version: UInt64) throws(EvaluationError.Code) {
+            self.seen = version
+            for change in changes {
+                for (index, watch) in self.watches.enumerated() where watch.map == change.map {
+                    if watch.since < change.version { self.pending.append((index, change)) }
+                }
+            }
+            for (index, watch) in self.watches.enumerated() {
+                for change in try self.watches[index].cursor?.advance(map: watch.map) ?? [] {
+                    self.pending.append((index, change))
+                }
+            }
+            self.pending.reverse()
+        }
     }
 
     /// `Int64.max` once the head of an event stream has been sent.

@@ -52,19 +52,38 @@ extension TransientHost {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         guard let outcome = self.takeCallOutcome() else {
-            throw self.suspension(on: try self.readRequest(builtin, arguments, on: map, at: range), at: range)
+            let request = try self.readRequest(builtin, arguments, on: map, at: range)
+            guard let collection = map.eventual else { throw self.suspension(on: request, at: range) }
+            try self.watch(collection, function: Int(arguments[2].integer), at: range)
+            return .nil
         }
         switch (builtin, outcome) {
         case (.contains, .value(let bytes)): return Value(bytes != nil)
         case (.get, .value(nil)): return arguments.count > 2 ? arguments[2] : .nil
         case (.watchMap, .changes(_, let version)):
             guard var stream = self.task?.stream else { return .nil }
-            stream.watches.append((map.name, Int(arguments[2].integer), version, range))
+            stream.watches.append(
+                TaskContext.Watch(map: map.name, function: Int(arguments[2].integer), range: range, since: version)
+            )
             stream.seen = min(stream.seen, version)
             self.task?.stream = stream
             return .nil
         default: return try self.caller.value(of: outcome, at: range, in: &arena)
         }
+    }
+
+    /// Starts `watch-map` on an eventually consistent map, whose other reads do not come here.
+    private mutating func watch(
+        _ map: EventualCollection,
+        function: Int,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        guard !self.world.isBrief else { throw EvaluationError(.cancelled, at: range) }
+        let handle = try ActorHost.open(map, in: self.source, at: range)
+        let cursor = try Self.locate(at: range) { () throws(EvaluationError.Code) in try EventualCursor(handle) }
+        self.task?.stream?.watches.append(
+            TaskContext.Watch(map: map.name, function: function, range: range, cursor: cursor)
+        )
     }
 
     private func readRequest(
@@ -86,7 +105,7 @@ extension TransientHost {
                 let reason = "a handler may call it only inside (events …), for at most \(Self.watchLimit) maps"
                 throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
             }
-            return .changes(maps: [], after: .max)
+            return .changes(maps: [], after: .max, eventual: [])
         default:
             let key = try arguments[1].encodedKey(for: builtin, at: range)
             return .entry(.entry(map: map.name, key: key), timeoutMilliseconds: map.timeoutMilliseconds)

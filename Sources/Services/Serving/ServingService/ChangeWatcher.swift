@@ -6,7 +6,7 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Answers the long polls of event streams that watch strong maps, from this node's copy of the store.
+/// Answers the long polls of event streams that watch maps, from this node's copy of the data.
 ///
 /// Isolation: any thread.
 final class ChangeWatcher: DataFollower {
@@ -23,6 +23,7 @@ final class ChangeWatcher: DataFollower {
     private struct Position: Hashable {
         let maps: [String]
         let after: UInt64
+        let eventual: [EventualCursor]
     }
 
     private struct Group {
@@ -38,6 +39,9 @@ final class ChangeWatcher: DataFollower {
     /// The interval of the heartbeats of an idle stream.
     private static let pollMilliseconds: Int64 = 10_000
 
+    /// Eventually consistent maps have no followers, so they are checked at this interval.
+    private static let eventualMilliseconds: Int64 = 50
+
     init(_ log: any DataLog) {
         self.log = log
         log.add(self)
@@ -45,25 +49,31 @@ final class ChangeWatcher: DataFollower {
 
     func close() { self.log.remove(self) }
 
-    func add(_ poll: Poll, for maps: [String], after version: UInt64, at now: Int64) {
+    func add(_ poll: Poll, for maps: [String], after version: UInt64, eventual: [EventualCursor], at now: Int64) {
         self.groups.withLock { groups in
             let empty = Group(checked: version, deadline: now + Self.pollMilliseconds)
-            groups[Position(maps: Set(maps).sorted(), after: version), default: empty].polls.append(poll)
+            groups[Position(maps: Set(maps).sorted(), after: version, eventual: eventual), default: empty].polls.append(
+                poll
+            )
         }
         self.log.show(to: self)
     }
 
-    func tick(at now: Int64) {
-        let expired = self.groups.withLock { groups in
-            groups.filter { $0.value.deadline <= now }.keys.compactMap { groups.removeValue(forKey: $0) }
+    /// Returns the time of the next call.
+    func tick(at now: Int64) -> Int64 {
+        let (expired, hasCursors) = self.groups.withLock { groups in
+            let due = groups.filter { $0.value.deadline <= now || $0.key.eventual.contains(where: \.isOutdated) }
+            let hasCursors = groups.keys.contains { !$0.eventual.isEmpty }
+            return (due.keys.compactMap { groups.removeValue(forKey: $0) }, hasCursors)
         }
         for group in expired { for poll in group.polls { poll.complete(.changes([], through: group.checked)) } }
+        return hasCursors ? now + Self.eventualMilliseconds : .max
     }
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
         let answered = self.groups.withLock { groups in
             var answered: [(polls: [Poll], outcome: CallOutcome)] = []
-            for (position, group) in groups where store.mapsVersion > group.checked {
+            for (position, group) in groups where !position.maps.isEmpty && store.mapsVersion > group.checked {
                 let outcome = Self.changes(of: position.maps, after: group.checked, in: store)
                 if case .changes(let changes, let version) = outcome, changes.isEmpty {
                     groups[position]?.checked = version
@@ -86,9 +96,7 @@ final class ChangeWatcher: DataFollower {
         for map in maps {
             let query = DataQuery.changes(space: DataKey.space(ofMap: map), after: version)
             guard let page = try? MapChanges(from: store.answer(query.encoded)), let changes = page.changes else {
-                return .failure(
-                    .host(message: "watch-map fell behind the changes of \(map); the client must reconnect")
-                )
+                return .failure(CallOutcome.lostChanges(of: map))
             }
             through = min(through, page.through)
             found += changes.map {

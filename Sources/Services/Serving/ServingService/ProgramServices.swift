@@ -94,9 +94,9 @@ package final class ProgramServices: TaskHosting {
     /// Runs what is due, updates the health of the instances, and returns the time of the next call.
     func tick(at now: Int64) -> Int64 {
         guard let running = self.running else { return .max }
-        self.store.withLock { $0?.watcher }?.tick(at: now)
+        let nextPoll = self.store.withLock { $0?.watcher }?.tick(at: now) ?? .max
         for consumer in running.consumers { consumer.tick(at: now) }
-        let next = running.checks.reduce(Int64.max) { min($0, $1.tick(at: now)) }
+        let next = running.checks.reduce(nextPoll) { min($0, $1.tick(at: now)) }
         for instance in running.instances {
             let results = running.checks.filter {
                 instance.definition.healthChecks?.contains($0.definition.name) ?? true
@@ -188,10 +188,10 @@ package final class ProgramServices: TaskHosting {
         case .rows(let map, let prefix, let hasValues):
             let deadline = min(call.deadline, now + map.timeoutMilliseconds)
             reader.rows(of: map.name, prefix: prefix, hasValues: hasValues, deadline: deadline, completion)
-        case .changes(let maps, let version) where !maps.isEmpty:
+        case .changes(let maps, let version, let eventual) where !maps.isEmpty || !eventual.isEmpty:
             let poll = ChangeWatcher.Poll(completion)
             (call.origin as? HTTPExchange)?.whenClosed { poll.complete(.failure(Self.disconnection)) }
-            self.watcher?.add(poll, for: maps, after: version, at: now)
+            self.watcher?.add(poll, for: maps, after: version, eventual: eventual, at: now)
         default: reader.currentVersion(deadline: min(call.deadline, now + Self.callMilliseconds), completion)
         }
     }

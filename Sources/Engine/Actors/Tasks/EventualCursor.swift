@@ -1,0 +1,32 @@
+internal import FluentSyntax
+
+/// The position of an event stream in the changes of an eventually consistent map.
+package struct EventualCursor: Hashable, Sendable {
+    private let handle: EventualHandle
+    private var position: UInt64
+
+    /// Starts after the newest change; it may block while the entries of other nodes are copied.
+    init(_ handle: EventualHandle) throws(EvaluationError.Code) {
+        self.handle = handle
+        self.position = try handle.store.changes(of: handle.collection, after: nil).position
+    }
+
+    /// Whether ``advance(map:)`` would return changes or an error.
+    package var isOutdated: Bool {
+        (try? self.handle.store.changes(of: self.handle.collection, after: self.position))?.position != self.position
+    }
+
+    mutating func advance(map: String) throws(EvaluationError.Code) -> [CallOutcome.Change] {
+        let changes = try self.handle.store.changes(of: self.handle.collection, after: self.position)
+        guard let rows = changes.rows else { throw CallOutcome.lostChanges(of: map) }
+        self.position = changes.position
+        return rows.map { CallOutcome.Change(map: map, key: $0.key, value: $0.value?.encoded, version: 0) }
+    }
+
+    /// A process has only one store.
+    package static func == (left: Self, right: Self) -> Bool {
+        (left.handle.collection, left.position) == (right.handle.collection, right.position)
+    }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(self.position) }
+}
