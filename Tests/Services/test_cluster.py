@@ -6,6 +6,7 @@ import socket
 import threading
 
 import harness
+import nodes
 import serving
 
 BACKEND = """
@@ -39,6 +40,23 @@ VERSIONED = """
   :endpoints [(GET "/:key" (lambda (req) (await (? (actor cart (param req :key)) (add)))
                                          (remote-call "versioned/inner" (param req :key))
                                          "%s"))])
+"""
+
+STREAM = """
+(define-stream-processor copy :source (distributed-queue "in") :sink (distributed-queue "out") (map (lambda (n) (+ n 1))))
+"""
+
+SUPERVISED = """
+(define-supervisor team :strategy 'one-for-all :children [member])
+(define-distributed-actor member :state 0
+  (receive ((add) (become (+ state 1))) ((read reply-to) (! reply-to state)) ((fail) (throw "broken"))))
+(define team-members (map (lambda (node) (spawn-actor member :node node)) ["1" "2" "3"]))
+(define (states) (map (lambda (one) (await (? one (read)))) team-members))
+(define (wait-for wanted) (if (= (states) wanted) wanted (wait-for wanted)))
+(for (one team-members) (! one (add)))
+(println "before" (states))
+(! (first team-members) (fail))
+(println "after" (wait-for [0 0 0]))
 """
 
 
@@ -97,9 +115,20 @@ class Cluster(harness.WithCluster):
         for address in addresses:
             serving.eventually(lambda address=address: is_closed(address), "the port is closed")
 
+    def test_a_supervisor_restarts_actors_on_other_nodes(self):
+        job = self.submit("supervised.fl", SUPERVISED)
+        expected = {"before [1 1 1]", "after [0 0 0]"}
+        serving.eventually(lambda: expected <= {line for _, line in nodes.printed(self.nodes, job)}, "all three actors restart")
+
     def test_replacing_under_load_fails_no_request(self):
+        self.replace_under_load(VERSIONED)
+
+    def test_replacing_a_program_with_a_stream_fails_no_request(self):
+        self.replace_under_load(VERSIONED + STREAM)
+
+    def replace_under_load(self, program):
         port, done = serving.free_port(), threading.Event()
-        self.submit("versioned.fl", VERSIONED % (port, "v1"))
+        self.submit("versioned.fl", program % (port, "v1"))
         addresses = self.addresses("versioned")
 
         def load(number):
@@ -115,7 +144,7 @@ class Cluster(harness.WithCluster):
             clients = [pool.submit(load, number) for number in range(6)]
             try:
                 for version in ("v2", "v3"):
-                    self.submit("versioned.fl", VERSIONED % (port, version), "--replace")
+                    self.submit("versioned.fl", program % (port, version), "--replace")
                     serving.eventually(lambda v=version: all(serving.request(a, "GET", "/x").text == v for a in addresses), version)
             finally:
                 done.set()
