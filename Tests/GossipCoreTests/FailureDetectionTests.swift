@@ -107,6 +107,31 @@ import Testing
         }
     }
 
+    @Test func `a relayed acknowledgement that arrives after an outage does not enter the statistics`() {
+        var member = GossipMember(id: Self.voters[0], seed: 1)
+        let (relay, target) = (Self.voters[1], Self.voters[2])
+        func receive(_ sequence: UInt64, from sender: NodeID) {
+            let body = GossipMessage.Body.acknowledgement(sequence: sequence)
+            _ = member.step(.received(GossipMessage(sender: sender, receiver: member.id, body: body, updates: [])))
+        }
+        _ = member.step(.join(Self.voters))
+        _ = member.step(.monitor([target]))
+        receive(GossipMember.heartbeatSequence, from: target)
+        var requested: [UInt64] = []
+        for now in stride(from: Int64(0), to: 3_000, by: 50) {
+            for case .send(let message) in member.step(.tick(now: now)) {
+                if case .pingRequest(target, let sequence) = message.body { requested.append(sequence) }
+            }
+        }
+
+        for sequence in requested { receive(sequence, from: relay) }
+        let phiAfterAcknowledgement = member.heartbeats.phi(of: target)
+        for now in stride(from: Int64(3_000), to: 4_600, by: 50) { _ = member.step(.tick(now: now)) }
+
+        #expect(phiAfterAcknowledgement < 1)
+        #expect(member.heartbeats.phi(of: target) > 8)
+    }
+
     @Test func `irregular heartbeats make the detector wait longer`() {
         var world = Self.world(seed: 1)
         for _ in 0..<30 {

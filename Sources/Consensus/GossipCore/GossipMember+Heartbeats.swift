@@ -50,8 +50,11 @@ extension GossipMember {
         self.send(.acknowledgement(sequence: Self.heartbeatSequence), to: heartbeat.sender, updates: updates)
     }
 
-    mutating func heartbeatAcknowledged(by node: NodeID) {
+    /// `relayed` is the sequence of a heartbeat that another member relayed, and nil for a direct one.
+    mutating func heartbeatAcknowledged(by node: NodeID, relayed sequence: UInt64? = nil) {
+        // TCP delivers what was sent during an outage when it ends, which may be before the member has refuted.
         if self.peers[node]?.record.status == .unreachable { self.heartbeats.restart(node) }
-        self.heartbeats.noteAcknowledgement(from: node)
+        guard let sequence else { return self.heartbeats.noteAcknowledgement(from: node) }
+        self.heartbeats.noteRelayedAcknowledgement(sequence, from: node)
     }
 }

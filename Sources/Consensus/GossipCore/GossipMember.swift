@@ -408,7 +408,7 @@ package struct GossipMember: Sendable {
             }
         }
         if let target = self.heartbeats.target(ofRelayed: sequence), self.isAuthentic(message, sequence, of: target) {
-            self.heartbeats.noteRelayedAcknowledgement(sequence, from: target)
+            self.heartbeatAcknowledged(by: target, relayed: sequence)
         }
         for relay in self.relays where relay.sequence == sequence && relay.target == sender {
             self.send(.acknowledgement(sequence: relay.askerSequence), to: relay.asker, relayed: message.relayed)
