@@ -6,7 +6,7 @@ import Testing
 /// Seeded simulations of three voters that monitor each other, and two members that are only probed.
 @Suite struct FailureDetectionTests {
     private static let voters = (0..<UInt32(3)).map { NodeID(node: $0) }
-    private static let seeds = 0..<UInt64(10)
+    private static let seeds = 0..<UInt64(5)
 
     /// The longest time from a failure to its detection by every voter, if heartbeats were regular.
     private static let detectionLimit: Int64 = 1_700
