@@ -79,6 +79,7 @@ public indirect enum SettingRule: Sendable {
         case (.word(let words), .string(let word)), (.format(let words), .string(let word)): words.contains(word)
         case (.format(let names), .call(let name)): names.contains(name)
         case (.text, .string(let text)): !text.isEmpty
+        case (.meaningful(_, let check), .string(let text)): !text.isEmpty && check(text) == nil
         case (.texts, _): value.texts.map { !$0.isEmpty && !$0.contains("") } ?? false
         case (.separator, .string(let text)):
             text.utf8.count == 1 && text.utf8.allSatisfy { $0 < 0x80 } && !["\"", "\n", "\r"].contains(text)
