@@ -69,7 +69,7 @@ import Testing
 
     private static let refusals: [[String]] = [
         ["run", "(distributed-transaction (lambda () CALL))", "transaction"],
-        ["run", "(define-distributed-actor a :state 0 (receive ((go) CALL)))", "actor"],
+        ["run", "(define-distributed-actor a :placement 'singleton :state 0 (receive ((go) CALL)))", "actor"],
         ["run", "(define-mapreduce j :input (generate) :output (stdout) :map (lambda (r) (emit 1 CALL)))", "job"],
         ["sim", "(define m (distributed-map \"m\")) CALL", "isn't simulated"],
     ]
@@ -88,7 +88,7 @@ import Testing
     @Test func `the name of an HTTP builtin is still a message name`() throws {
         let outcome = try self.run(
             """
-            (define-distributed-actor a :state 0 (receive ((http-get text) (println text))))
+            (define-distributed-actor a :placement 'singleton :state 0 (receive ((http-get text) (println text))))
             (! (actor a) (http-get "message"))
             """
         )

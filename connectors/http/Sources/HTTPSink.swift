@@ -82,7 +82,7 @@ private final class HTTPWriter: StreamWriter, Sendable {
     private let state: Mutex<State>
 
     /// A restarted stream forms different batches, so its keys must differ from those of earlier writers.
-    private let keyPrefix = String(UInt128.random(in: 0 ... .max), radix: 16)
+    private let keyPrefix = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 16) }.joined()
 
     init(sink: HTTPSink, request: OutboundRequest, queue: DeliveryQueue, wake: @escaping @Sendable () -> Void) {
         self.sink = sink

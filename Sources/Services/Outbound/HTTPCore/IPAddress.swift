@@ -12,14 +12,21 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         case special
     }
 
-    let bits: UInt128
+    /// A stored `UInt128` needs 16-byte alignment, which Swift 6.3 does not provide in all heap objects.
+    private let high: UInt64
+    private let low: UInt64
+
+    var bits: UInt128 { UInt128(self.high) << 64 | UInt128(self.low) }
 
     /// The length of the longest IPv6 address.
     private static let textBytesLimit = 45
 
-    package init(version4 bits: UInt32) { self.bits = 0xFFFF << 32 | UInt128(bits) }
+    package init(version4 bits: UInt32) { (self.high, self.low) = (0, 0xFFFF << 32 | UInt64(bits)) }
 
-    package init(version6 bits: UInt128) { self.bits = bits }
+    package init(version6 bits: UInt128) {
+        self.high = UInt64(bits >> 64)
+        self.low = UInt64(truncatingIfNeeded: bits)
+    }
 
     /// Parses four decimal numbers, or an IPv6 address without brackets and without a zone.
     package init?(_ text: some StringProtocol) {
@@ -122,7 +129,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
 
 /// The addresses that have a common prefix.
 struct IPNetwork: Hashable, Sendable {
-    private let prefix: UInt128
+    private let base: IPAddress
     private let hostBitCount: Int
 
     /// Parses `10.0.0.0/8`, `fd00::/8` or a single address.
@@ -132,10 +139,10 @@ struct IPNetwork: Hashable, Sendable {
         let width: UInt8 = parts[0].contains(":") ? 128 : 32
         guard let length = parts.count == 2 ? UInt8(digits: parts[1].utf8) : width, length <= width else { return nil }
         self.hostBitCount = Int(width - length)
-        self.prefix = address.bits >> self.hostBitCount
+        self.base = address
     }
 
-    func contains(_ address: IPAddress) -> Bool { address.bits >> self.hostBitCount == self.prefix }
+    func contains(_ address: IPAddress) -> Bool { (address.bits ^ self.base.bits) >> self.hostBitCount == 0 }
 }
 
 extension FixedWidthInteger {
