@@ -70,7 +70,14 @@ func connector(
 
 /// A test target of `Tests/`.
 func tests(_ name: String, _ dependencies: [Target.Dependency], resources: [String] = []) -> Target {
-    .testTarget(name: name, dependencies: dependencies, exclude: resources, swiftSettings: strict + [unoptimised])
+    .testTarget(
+        name: name,
+        dependencies: dependencies,
+        exclude: resources,
+        swiftSettings: strict + [unoptimised],
+        // Unoptimised code calls libm to round, and a test of pure targets imports nothing else that links it.
+        linkerSettings: [.linkedLibrary("m")]
+    )
 }
 
 /// What several tests use: a folder of `Tests/`.
