@@ -172,6 +172,44 @@ import Testing
         #expect(try self.values().sorted() == ["a", "b"])
     }
 
+    @Test(arguments: [true, false])
+    func `a fenced delivery stays fenced after its renewal has failed`(hasMarker: Bool) throws {
+        let zombie = try self.makeDelivery()
+        _ = try zombie.open()
+        if hasMarker { _ = try zombie.deliver(1, blocks: []) }
+        let successor = try self.makeDelivery()
+        _ = try successor.open()
+
+        let renewal = #expect(throws: ConnectorError.self) { try zombie.renew() }
+        let delivery = #expect(throws: ConnectorError.self) { try zombie.deliver(3, blocks: [["zombie"]]) }
+
+        #expect(renewal?.retry == .never, "\(String(describing: renewal))")
+        #expect(delivery?.message == renewal?.message)
+        #expect(try successor.deliver(2, blocks: [["a"]]) == .delivered)
+        #expect(try self.values() == ["a"])
+    }
+
+    /// The zombie's producer ends before a broker can tell it that it was fenced.
+    @Test(arguments: [true, false])
+    func `a delivery that reconnects does not fence a run that has committed meanwhile`(onlyRenews: Bool) throws {
+        let zombie = try self.makeDelivery()
+        _ = try zombie.deliver(1, blocks: [["a"]])
+        #expect(throws: ConnectorError.self) {
+            try zombie.deliver(checkpoint: 2, recorded: 1) { () throws(ConnectorError) -> OutputBlock? in
+                throw ConnectorError(.external, retry: .after(.seconds(1)), "a temporary failure")
+            }
+        }
+        let successor = try self.makeDelivery()
+        if onlyRenews { try successor.renew() } else { _ = try successor.deliver(2, recorded: 1, blocks: []) }
+
+        let error = #expect(throws: ConnectorError.self) { try zombie.deliver(2, recorded: 1, blocks: [["zombie"]]) }
+
+        #expect(error?.message.contains("another run of the same job has taken over") == true)
+        #expect(error?.retry == .never)
+        #expect(try successor.deliver(3, recorded: 1, blocks: [["b"]]) == .delivered)
+        #expect(try self.values() == ["a", "b"])
+    }
+
     @Test func `records that can't be read back end a delivery without a trace`() throws {
         let delivery = try self.makeDelivery()
         var handedOver = 0

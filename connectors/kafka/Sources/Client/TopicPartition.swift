@@ -49,10 +49,27 @@ struct TopicPartitionList: ~Copyable {
 
     var count: Int { unsafe Int(self.pointer.pointee.cnt) }
 
-    mutating func append(_ partition: TopicPartition, offset: Int64) {
+    mutating func append(_ partition: TopicPartition, offset: Int64, metadata: String = "") {
         guard let added = unsafe rd_kafka_topic_partition_list_add(self.pointer, partition.topic, partition.partition)
         else { preconditionFailure("librdkafka adds a partition to a list") }
         unsafe added.pointee.offset = offset
+        let bytes = Array(metadata.utf8)
+        // The list frees the copy.
+        guard !bytes.isEmpty, let copy = unsafe rd_kafka_mem_malloc(nil, bytes.count) else { return }
+        unsafe copy.copyMemory(from: bytes, byteCount: bytes.count)
+        unsafe added.pointee.metadata = copy
+        unsafe added.pointee.metadata_size = bytes.count
+    }
+
+    /// The text that was committed with an offset.
+    func metadata(at index: Int) -> String {
+        precondition(index >= 0 && index < self.count, "a list has this partition")
+        let element = unsafe self.pointer.pointee.elems[index]
+        guard let start = unsafe element.metadata else { return "" }
+        return unsafe String(
+            decoding: UnsafeRawBufferPointer(start: start, count: element.metadata_size),
+            as: UTF8.self
+        )
     }
 
     func offset(at index: Int) -> Int64 {

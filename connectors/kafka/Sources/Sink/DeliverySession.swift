@@ -34,6 +34,9 @@ struct DeliverySession: ~Copyable {
     private var transactionLimit: TimeLimit?
     private(set) var marker: Int64?
 
+    /// The writer of the marker that ``readMarker()`` found.
+    private(set) var markerWriter = ""
+
     init(
         topic: String,
         _ identity: DeliveryIdentity,
@@ -49,13 +52,7 @@ struct DeliverySession: ~Copyable {
             )
         )
         // Only what is committed counts, whatever the program wants its own topics read with.
-        var required = ConsumerProperties.reader(group: identity.markerGroup)
-        required["isolation.level"] = "read_committed"
-        let markerReader = try KafkaClient(
-            .consumer,
-            configuration,
-            properties: configuration.properties(preset: ConsumerProperties.preset, required: required)
-        )
+        let markerReader = try Self.makeMarkerReader(identity, configuration, isolation: "read_committed")
         self.interruption = interruption
         self.transactionPatience = .milliseconds(ProducerProperties.transactionMilliseconds(configuration))
         self.topic = topic
@@ -63,6 +60,20 @@ struct DeliverySession: ~Copyable {
         self.configuration = configuration
         self.producer = consume producer
         self.markerReader = consume markerReader
+    }
+
+    private static func makeMarkerReader(
+        _ identity: DeliveryIdentity,
+        _ configuration: KafkaConfiguration,
+        isolation: String
+    ) throws(ConnectorError) -> KafkaClient {
+        var required = ConsumerProperties.reader(group: identity.markerGroup)
+        required["isolation.level"] = isolation
+        return try KafkaClient(
+            .consumer,
+            configuration,
+            properties: configuration.properties(preset: ConsumerProperties.preset, required: required)
+        )
     }
 
     /// Has the coordinator refuse all earlier sessions of this identity, and end what they left open.
@@ -76,21 +87,32 @@ struct DeliverySession: ~Copyable {
 
     /// The checkpoint that was delivered last; nil: Kafka knows of none.
     mutating func readMarker() throws(ConnectorError) -> Int64? {
+        let found = try self.fetchMarker(with: self.markerReader)
+        (self.marker, self.markerWriter) = (found?.checkpoint, found?.writer ?? "")
+        return self.marker
+    }
+
+    /// Returns the last committed marker without fencing, and without waiting for an open transaction to end.
+    func peekMarker() throws(ConnectorError) -> DeliveryMarker? {
+        let reader = try Self.makeMarkerReader(self.identity, self.configuration, isolation: "read_uncommitted")
+        return try self.fetchMarker(with: reader)
+    }
+
+    private func fetchMarker(with reader: borrowing KafkaClient) throws(ConnectorError) -> DeliveryMarker? {
         let limit = TimeLimit(Self.openPatience)
         let attempt = "read the marker of \(self.identity.markerGroup)"
         while true {
             try self.interruption.check()
             let list = self.markerList(Int64(RD_KAFKA_OFFSET_INVALID))
             let milliseconds = limit.milliseconds(atMost: Self.callMilliseconds)
-            let code = unsafe list.withPointer { unsafe rd_kafka_committed(self.markerReader.handle, $0, milliseconds) }
+            let code = unsafe list.withPointer { unsafe rd_kafka_committed(reader.handle, $0, milliseconds) }
             let overall = code == RD_KAFKA_RESP_ERR_NO_ERROR ? nil : KafkaFailure(code)
             guard let failure = overall ?? list.firstFailure else {
                 let offset = list.offset(at: 0)
-                self.marker = offset < 0 ? nil : offset
-                return self.marker
+                return offset < 0 ? nil : DeliveryMarker(checkpoint: offset, writer: list.metadata(at: 0))
             }
             guard Self.mayPass(failure), !limit.isOver else { throw self.error(failure, attempt) }
-            self.markerReader.serve(milliseconds: Self.retryMilliseconds)
+            reader.serve(milliseconds: Self.retryMilliseconds)
         }
     }
 
@@ -135,12 +157,12 @@ struct DeliverySession: ~Copyable {
     }
 
     /// Makes the marker a part of the transaction.
-    mutating func mark(_ checkpoint: Int64) throws(ConnectorError) {
-        try self.send(marker: checkpoint, "write the marker of checkpoint \(checkpoint)")
+    mutating func mark(_ checkpoint: Int64, by writer: String = "") throws(ConnectorError) {
+        try self.send(marker: checkpoint, by: writer, "write the marker of checkpoint \(checkpoint)")
     }
 
-    private func send(marker checkpoint: Int64, _ attempt: String) throws(ConnectorError) {
-        let list = self.markerList(checkpoint)
+    private func send(marker checkpoint: Int64, by writer: String = "", _ attempt: String) throws(ConnectorError) {
+        let list = self.markerList(checkpoint, metadata: writer)
         guard let group = unsafe rd_kafka_consumer_group_metadata(self.markerReader.handle) else {
             preconditionFailure("a consumer knows its group")
         }
@@ -164,6 +186,14 @@ struct DeliverySession: ~Copyable {
         self.marker = checkpoint
     }
 
+    /// Aborts the transaction and keeps the session usable.
+    mutating func rollBack() throws(ConnectorError) {
+        let limit = self.transactionLimit ?? TimeLimit(self.transactionPatience)
+        try unsafe self.perform("abort a transaction", limit) { milliseconds in
+            unsafe rd_kafka_abort_transaction(self.producer.client.handle, milliseconds)
+        }
+    }
+
     /// Gives the transaction up, as far as the brokers can be reached, so that readers needn't wait for its time-out.
     mutating func abort() {
         let patience = self.interruption.isRaised ? Self.interruptedPatience : Self.abortPatience
@@ -175,9 +205,9 @@ struct DeliverySession: ~Copyable {
 
     // MARK: - Calls
 
-    private func markerList(_ offset: Int64) -> TopicPartitionList {
+    private func markerList(_ offset: Int64, metadata: String = "") -> TopicPartitionList {
         var list = TopicPartitionList(capacity: 1)
-        list.append(TopicPartition(topic: self.topic, partition: 0), offset: offset)
+        list.append(TopicPartition(topic: self.topic, partition: 0), offset: offset, metadata: metadata)
         return list
     }
 

@@ -6,6 +6,8 @@ internal import ConnectorKit
 /// The marker is an offset that a consumer group has committed for partition 0 of the topic: the number of the checkpoint.
 /// Kafka makes it visible with the records or not at all.
 ///
+/// A delivery that has lost its transactional ID to another run never takes it back.
+///
 /// Source: docs/decisions/0009-kafka-delivers-checkpoints-with-their-marker.md
 final class KafkaDelivery: StreamDelivery {
     private let topic: String
@@ -13,6 +15,10 @@ final class KafkaDelivery: StreamDelivery {
     private let configuration: KafkaConfiguration
     private let interruption = Interruption()
     private var session: DeliverySession?
+    private var ownership = MarkerOwnership(writer: String(UInt64.random(in: 0...UInt64.max), radix: 36))
+
+    /// The error that ended this delivery, such as fencing; every later call fails with it.
+    private var permanentError: ConnectorError?
 
     init(topic: String, _ identity: DeliveryIdentity, _ configuration: KafkaConfiguration) {
         self.topic = topic
@@ -23,11 +29,29 @@ final class KafkaDelivery: StreamDelivery {
     func open() throws(ConnectorError) -> Int64? {
         self.session = nil
         try self.interruption.check()
+        if let error = self.permanentError { throw error }
         var session = try DeliverySession(topic: self.topic, self.identity, self.configuration, self.interruption)
+        // The first check keeps a successor running. The second one covers a commit between the first and the fence.
+        if self.ownership.isReopening { try self.checkOwnership(of: try session.peekMarker()) }
         try session.fence()
-        let marker = try session.readMarker()
+        let checkpoint = try session.readMarker()
+        let marker = checkpoint.map { DeliveryMarker(checkpoint: $0, writer: session.markerWriter) }
+        try self.checkOwnership(of: marker)
+        self.ownership.didRead(marker)
         self.session = consume session
-        return marker
+        return checkpoint
+    }
+
+    private func checkOwnership(of marker: DeliveryMarker?) throws(ConnectorError) {
+        guard let marker, !self.ownership.accepts(marker) else { return }
+        let error = ConnectorError(
+            .external,
+            retry: .never,
+            "can't write to topic \(self.topic): another producer has committed the marker of checkpoint "
+                + "\(marker.checkpoint); \(FailureKind.fenced.advice)"
+        )
+        self.permanentError = error
+        throw error
     }
 
     func deliver(
@@ -46,12 +70,18 @@ final class KafkaDelivery: StreamDelivery {
     }
 
     func renew() throws(ConnectorError) {
-        guard let marker = self.session?.marker else {
-            // To begin anew is enough for the brokers to remember the identity.
-            _ = try self.open()
-            return
+        if self.session == nil { _ = try self.open() }
+        if let marker = self.session?.marker {
+            return try self.commit(marker) { () throws(ConnectorError) -> OutputBlock? in nil }
         }
-        try self.commit(marker) { () throws(ConnectorError) -> OutputBlock? in nil }
+        // An aborted transaction keeps the ID alive. A new session would do so too, but it would fence a successor.
+        do {
+            try self.session?.begin()
+            try self.session?.mark(0)
+            try self.session?.rollBack()
+        } catch {
+            throw self.endSession(after: error)
+        }
     }
 
     /// Writes records and the marker in one transaction.
@@ -59,18 +89,32 @@ final class KafkaDelivery: StreamDelivery {
         _ checkpoint: Int64,
         _ records: () throws(ConnectorError) -> OutputBlock?
     ) throws(ConnectorError) {
+        var isReading = false
         do {
             try self.session?.begin()
-            while let block = try records() { try self.session?.write(block) }
+            while true {
+                isReading = true
+                let block = try records()
+                isReading = false
+                guard let block else { break }
+                try self.session?.write(block)
+            }
             try self.session?.flush()
-            try self.session?.mark(checkpoint)
+            try self.session?.mark(checkpoint, by: self.ownership.writer)
+            self.ownership.willCommit(checkpoint)
             try self.session?.commit(checkpoint)
+            self.ownership.didCommit(checkpoint)
         } catch {
-            // Whether anything was committed is for the marker to say.
-            self.session?.abort()
-            self.session = nil
-            throw error
+            throw self.endSession(after: error, isFromKafka: !isReading)
         }
+    }
+
+    /// The next session learns from the marker whether anything was committed.
+    private func endSession(after error: ConnectorError, isFromKafka: Bool = true) -> ConnectorError {
+        self.session?.abort()
+        self.session = nil
+        if isFromKafka, error.retry == .never { self.permanentError = error }
+        return error
     }
 
     func interrupt() { self.interruption.raise() }

@@ -1,0 +1,43 @@
+/// The marker of a sink, as Kafka stores it.
+struct DeliveryMarker: Hashable, Sendable {
+    let checkpoint: Int64
+
+    /// The run that committed it; empty if an older version did, or if the broker stores no metadata.
+    let writer: String
+}
+
+/// Detects from the marker that another run has taken over a transactional ID.
+///
+/// A broker tells a producer that it was fenced, but a producer that failed for another reason never learns it. Its
+/// replacement would fence the other run in turn, and deliver the same input again.
+struct MarkerOwnership: Sendable {
+    /// Identifies this run in the markers that it commits.
+    let writer: String
+    private var hasRead = false
+    private var known: DeliveryMarker?
+
+    /// The checkpoint of a commit whose outcome is unknown.
+    private var inDoubt: Int64?
+
+    init(writer: String) { self.writer = writer }
+
+    /// Whether this run has owned the transactional ID before.
+    var isReopening: Bool { self.hasRead }
+
+    /// Whether no other run has committed a marker since this run first read it.
+    func accepts(_ found: DeliveryMarker?) -> Bool {
+        // The delivery reports a marker that has expired or is too old.
+        guard self.hasRead, let found, found != self.known, found.writer != self.writer else { return true }
+        return found.writer.isEmpty
+            && (found.checkpoint == self.inDoubt || found.checkpoint <= self.known?.checkpoint ?? 0)
+    }
+
+    /// Records the marker that was read after all earlier producers were fenced.
+    mutating func didRead(_ marker: DeliveryMarker?) { (self.hasRead, self.known, self.inDoubt) = (true, marker, nil) }
+
+    mutating func willCommit(_ checkpoint: Int64) { self.inDoubt = checkpoint }
+
+    mutating func didCommit(_ checkpoint: Int64) {
+        self.didRead(DeliveryMarker(checkpoint: checkpoint, writer: self.writer))
+    }
+}
