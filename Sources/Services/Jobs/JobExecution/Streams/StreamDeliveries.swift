@@ -196,7 +196,7 @@ struct StreamDeliveries {
     /// - Throws: Something couldn't be delivered.
     mutating func check() throws(ConnectorError) {
         for delivery in self.deliveries where !delivery.isBusy {
-            if self.renewing.remove(delivery.sink) != nil { self.noteRenewal(by: delivery) }
+            if self.renewing.remove(delivery.sink) != nil { try self.noteRenewal(by: delivery) }
             guard let number = self.underWay[delivery.sink] else { continue }
             self.spans.removeValue(forKey: delivery.sink)?.end(failure: delivery.failure?.message)
             if let failure = delivery.failure { throw failure }
@@ -207,13 +207,13 @@ struct StreamDeliveries {
         }
     }
 
-    /// One that failed is no failure of the stream's: nothing waits to be delivered.
-    private mutating func noteRenewal(by delivery: OutboxDelivery) {
-        if delivery.failure == nil {
-            self.renewal.noteMove(of: delivery.sink, now: self.job.now)
-        } else {
-            self.renewal.noteFailure(of: delivery.sink, now: self.job.now)
-        }
+    /// A temporary failure is retried later, because nothing waits to be delivered.
+    ///
+    /// - Throws: The failure is permanent: for example, another run has fenced this one.
+    private mutating func noteRenewal(by delivery: OutboxDelivery) throws(ConnectorError) {
+        guard let failure = delivery.failure else { return self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
+        if failure.retry == .never { throw failure }
+        self.renewal.noteFailure(of: delivery.sink, now: self.job.now)
     }
 
     /// Waits until everything is delivered.
