@@ -6,5 +6,10 @@ extension JobCatalog {
 }
 
 extension ServiceKind {
-    package static let jobs = ServiceKind(name: "jobs", machine: JobCatalog.self, ownGroup: JobCatalog.group)
+    package static let jobs = ServiceKind(
+        name: "jobs",
+        version: JobCatalog.handoverVersion,
+        machine: JobCatalog.self,
+        ownGroup: JobCatalog.group
+    )
 }

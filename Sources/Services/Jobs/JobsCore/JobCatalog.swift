@@ -46,7 +46,7 @@ package struct JobCatalog: StateMachine {
     package static let nobody = ReplicaID(node: 0)
 
     /// By id, and so in the order in which they came.
-    package private(set) var jobs: [Job] = []
+    package internal(set) var jobs: [Job] = []
 
     package init() {}
 
@@ -73,8 +73,10 @@ package struct JobCatalog: StateMachine {
     private mutating func perform(_ command: JobCommand, at index: UInt64) -> JobOutcome {
         switch command {
         case .submit(let program): return self.submit(program, at: index)
+        case .replace(let program, let newest): return self.replace(with: program, newest: newest, at: index)
         case .begin(let id):
-            guard let place = self.place(id), !self.jobs[place].state.isTerminal, !self.jobs[place].isCancelRequested
+            guard let place = self.place(id), !self.jobs[place].state.isTerminal, !self.jobs[place].isCancelRequested,
+                !self.isHeld(place)
             else { return .refused }
             // The new run may end before it has found out for itself where the last one's workers and files were.
             let (workers, sites) = (self.jobs[place].workers, self.jobs[place].sites)
@@ -88,47 +90,51 @@ package struct JobCatalog: StateMachine {
             guard state.isTerminal, let place = self.place(id), self.jobs[place].epoch == epoch,
                 !self.jobs[place].state.isTerminal
             else { return .refused }
-            self.jobs[place].state = state
-            self.jobs[place].detail = detail
+            self.end(place, as: state, detail: detail, at: index)
             return .done(id)
         case .commit(let id, let epoch, let outputs):
-            guard let place = self.place(id), self.jobs[place].epoch == epoch, self.jobs[place].state == .running else {
-                return .refused
-            }
+            guard let place = self.place(id, runningIn: epoch) else { return .refused }
             for output in outputs { self.jobs[place].add(output: output) }
             return .done(id)
         case .checkpoint(let id, let epoch, let checkpoint):
-            guard let place = self.place(id), self.jobs[place].epoch == epoch, self.jobs[place].state == .running,
-                self.jobs[place].add(checkpoint)
-            else { return .refused }
-            return .done(id)
-        case .manage(let id, let epoch, let manager):
-            guard let place = self.place(id), self.jobs[place].epoch == epoch, self.jobs[place].state == .running else {
+            guard let place = self.place(id, runningIn: epoch), self.jobs[place].add(checkpoint) else {
                 return .refused
             }
+            // Its output becomes visible now, so the predecessor cannot resume any more.
+            self.confirm(place)
+            return .done(id)
+        case .confirm(let id, let epoch):
+            guard let place = self.place(id, runningIn: epoch) else { return .refused }
+            self.confirm(place)
+            return .done(id)
+        case .manage(let id, let epoch, let manager):
+            guard let place = self.place(id, runningIn: epoch) else { return .refused }
             self.jobs[place].manager = manager
             return .done(id)
         case .place(let id, let epoch, let workers, let sites):
-            guard let place = self.place(id), self.jobs[place].epoch == epoch, self.jobs[place].state == .running else {
-                return .refused
-            }
+            guard let place = self.place(id, runningIn: epoch) else { return .refused }
             self.jobs[place].workers = workers
             self.jobs[place].sites = sites
             return .done(id)
         case .restart(let id, let epoch, let restart):
-            guard let place = self.place(id), self.jobs[place].epoch == epoch, self.jobs[place].state == .running else {
-                return .refused
-            }
+            guard let place = self.place(id, runningIn: epoch) else { return .refused }
             self.jobs[place].add(restart)
             return .done(id)
-        case .cancel(let id):
-            guard let place = self.place(id) else { return .refused }
-            guard !self.jobs[place].state.isTerminal else { return .done(id) }
-            self.jobs[place].isCancelRequested = true
-            // One that runs says itself when it has stopped.
-            if self.jobs[place].state == .submitted { self.jobs[place].state = .cancelled }
-            return .done(id)
+        case .cancel(let id): return self.cancel(id, at: index)
         }
+    }
+
+    private mutating func cancel(_ id: UInt64, at index: UInt64) -> JobOutcome {
+        guard let place = self.place(id) else { return .refused }
+        guard !self.jobs[place].state.isTerminal else { return .done(id) }
+        self.jobs[place].isCancelRequested = true
+        // A job that has a run reports its end when it has stopped.
+        if self.isIdle(place) { self.end(place, as: .cancelled, detail: self.jobs[place].detail, at: index) }
+        return .done(id)
+    }
+
+    private func place(_ id: UInt64, runningIn epoch: UInt64) -> Int? {
+        self.place(id).flatMap { self.jobs[$0].epoch == epoch && self.jobs[$0].state == .running ? $0 : nil }
     }
 
     /// The job that goes on from another and hasn't ended: there is one at most, as both would write the same.
@@ -137,7 +143,7 @@ package struct JobCatalog: StateMachine {
     }
 
     /// Whoever waits for a job asks for it with each change: that mustn't take longer for every other job that is there.
-    private func place(_ id: UInt64) -> Int? {
+    func place(_ id: UInt64) -> Int? {
         var (start, end) = (0, self.jobs.count)
         while start < end {
             let middle = (start + end) / 2
@@ -146,10 +152,18 @@ package struct JobCatalog: StateMachine {
         return start < self.jobs.count && self.jobs[start].id == id ? start : nil
     }
 
-    private mutating func submit(_ program: JobSubmission, at index: UInt64) -> JobOutcome {
-        if let key = program.key, let known = self.jobs.first(where: { $0.program.key == key }) {
-            return .done(known.id)
-        }
+    func job(withKey key: IdempotencyKey?) -> Job? { key.flatMap { key in self.jobs.first { $0.program.key == key } } }
+
+    /// Forgets the oldest job that has ended if the catalog is full; returns false if there is none.
+    mutating func makeRoom() -> Bool {
+        guard self.jobs.count >= Self.jobsLimit else { return true }
+        guard let oldest = self.jobs.firstIndex(where: \.state.isTerminal) else { return false }
+        self.jobs.remove(at: oldest)
+        return true
+    }
+
+    mutating func submit(_ program: JobSubmission, at index: UInt64) -> JobOutcome {
+        if let known = self.job(withKey: program.key) { return .done(known.id) }
         var checkpoints: [StreamCheckpoint] = []
         if program.predecessor != 0 {
             guard let predecessor = self[program.predecessor], predecessor.state.isTerminal,
@@ -157,10 +171,7 @@ package struct JobCatalog: StateMachine {
             else { return .refused }
             checkpoints = predecessor.checkpoints
         }
-        if self.jobs.count >= Self.jobsLimit {
-            guard let oldest = self.jobs.firstIndex(where: \.state.isTerminal) else { return .refused }
-            self.jobs.remove(at: oldest)
-        }
+        guard self.makeRoom() else { return .refused }
         var job = Job(id: index, program: program)
         job.checkpoints = checkpoints
         self.jobs.append(job)

@@ -18,7 +18,7 @@ package struct JobSubmission: Hashable, Sendable {
 
     package var settings: RunSettings
 
-    /// The job that was stopped and that its streams go on from; 0: none.
+    /// The job from whose checkpoints its streams continue; 0 if there is none.
     package var predecessor: UInt64 = 0
 
     /// The savepoint that its streams begin from, as each node finds it; empty: none.
@@ -155,6 +155,12 @@ package enum JobCommand: Hashable, Sendable {
     ///
     /// A node of an older version passes over it, and nothing depends on that.
     case restart(UInt64, epoch: UInt64, JobRestart)
+    /// Submits a program whose predecessor may still run, unless a job of the same name is newer than `newest`.
+    ///
+    /// This command and the next one need ``JobCatalog/handoverVersion``.
+    case replace(JobSubmission, newest: UInt64)
+    /// Reports that the streams of a replacement run, which ends its predecessor.
+    case confirm(UInt64, epoch: UInt64)
 
     /// Workers of a job that one command may have; and nodes of a site, and sites.
     package static let workersLimit = 4_096
@@ -172,10 +178,12 @@ package enum JobCommand: Hashable, Sendable {
         static let manage: UInt8 = 7
         static let place: UInt8 = 8
         static let restart: UInt8 = 9
+        static let replace: UInt8 = 10
+        static let confirm: UInt8 = 11
     }
 
     /// Of those that this version knows.
-    static let newestKind = Tag.restart
+    static let newestKind = Tag.confirm
 
     package var encoded: [UInt8] {
         var writer = ByteWriter()
@@ -183,52 +191,45 @@ package enum JobCommand: Hashable, Sendable {
         case .submit(let program):
             writer.append(Tag.submit)
             program.append(to: &writer)
-        case .begin(let id):
-            writer.append(Tag.begin)
-            writer.append(id)
+        case .replace(let program, let newest):
+            Self.append(Tag.replace, newest, to: &writer)
+            program.append(to: &writer)
+        case .begin(let id): Self.append(Tag.begin, id, to: &writer)
+        case .cancel(let id): Self.append(Tag.cancel, id, to: &writer)
+        case .confirm(let id, let epoch): Self.append(Tag.confirm, id, epoch, to: &writer)
         case .end(let id, let epoch, let state, let detail):
-            writer.append(Tag.end)
-            writer.append(id)
-            writer.append(epoch)
+            Self.append(Tag.end, id, epoch, to: &writer)
             writer.append(state.rawValue)
             writer.append(counted: detail.utf8)
         case .commit(let id, let epoch, let outputs):
-            writer.append(Tag.commit)
-            writer.append(id)
-            writer.append(epoch)
+            Self.append(Tag.commit, id, epoch, to: &writer)
             writer.append(UInt32(outputs.count))
             for output in outputs { writer.append(counted: output.utf8) }
-        case .cancel(let id):
-            writer.append(Tag.cancel)
-            writer.append(id)
         case .checkpoint(let id, let epoch, let checkpoint):
-            writer.append(Tag.checkpoint)
-            writer.append(id)
-            writer.append(epoch)
+            Self.append(Tag.checkpoint, id, epoch, to: &writer)
             checkpoint.append(to: &writer)
         case .manage(let id, let epoch, let manager):
-            writer.append(Tag.manage)
-            writer.append(id)
-            writer.append(epoch)
+            Self.append(Tag.manage, id, epoch, to: &writer)
             writer.append(manager.node)
             writer.append(manager.incarnation)
         case .place(let id, let epoch, let nodes, let sites):
-            writer.append(Tag.place)
-            writer.append(id)
-            writer.append(epoch)
+            Self.append(Tag.place, id, epoch, to: &writer)
             Self.append(nodes, to: &writer)
             writer.append(UInt32(sites.count))
             for site in sites { Self.append(site, to: &writer) }
         case .restart(let id, let epoch, let restart):
-            writer.append(Tag.restart)
-            writer.append(id)
-            writer.append(epoch)
+            Self.append(Tag.restart, id, epoch, to: &writer)
             writer.append(restart.cause.rawValue)
             Self.append([restart.node], to: &writer)
             writer.append(UInt64(bitPattern: restart.lastAt))
             writer.append(counted: restart.reason.utf8)
         }
         return writer.bytes
+    }
+
+    private static func append(_ tag: UInt8, _ numbers: UInt64..., to writer: inout ByteWriter) {
+        writer.append(tag)
+        for number in numbers { writer.append(number) }
     }
 
     private static func append(_ nodes: [ReplicaID], to writer: inout ByteWriter) {
@@ -264,6 +265,8 @@ package enum JobCommand: Hashable, Sendable {
         switch tag {
         case Tag.begin: return .begin(id)
         case Tag.cancel: return .cancel(id)
+        case Tag.replace: return JobSubmission(&reader).map { .replace($0, newest: id) }
+        case Tag.confirm: return reader.read(UInt64.self).map { .confirm(id, epoch: $0) }
         case Tag.commit:
             guard let epoch = reader.read(UInt64.self), let count = reader.read(UInt32.self),
                 count <= Self.outputsLimit

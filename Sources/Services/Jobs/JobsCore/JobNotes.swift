@@ -93,7 +93,7 @@ extension JobSubmission {
         set { self.note(newValue, as: .payload) }
     }
 
-    /// Whether a job that runs the actors of a program with the same name ends, and this one goes on with them.
+    /// Whether it takes over the actors and streams of a job that runs a program with the same name.
     package var replacesRunning: Bool {
         get { self.notes[.replaces] != nil }
         set { self.notes[.replaces] = newValue ? "true" : nil }
@@ -107,6 +107,12 @@ extension JobSubmission {
 }
 
 extension JobCatalog.Job {
+    /// The phase in which it is replacing its predecessor; nil if it is not.
+    package internal(set) var handover: Handover? {
+        get { self.program.predecessor == 0 ? nil : self.program.notes[.replaces].flatMap { Handover(rawValue: $0) } }
+        set { self.program.notes[.replaces] = newValue?.rawValue ?? "true" }
+    }
+
     /// The node that drives its newest run; nil before it has said so.
     package var manager: ReplicaID? {
         get { self.groups(.manager).first?.first }
@@ -153,6 +159,7 @@ extension JobCatalog.Job {
     package var withoutNodes: JobCatalog.Job {
         var job = self
         for name in [JobNotes.Name.manager, .workers, .sites, .outputs, .restarts] { job.program.notes[name] = nil }
+        if job.handover != nil { job.handover = nil }
         return job
     }
 

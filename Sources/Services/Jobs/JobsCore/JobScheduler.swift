@@ -22,7 +22,7 @@ package struct JobScheduler: Sendable {
     package struct Decision: Hashable, Sendable {
         package fileprivate(set) var beginning: [JobCatalog.Job] = []
 
-        /// Their users want them to stop.
+        /// They must stop, because they were cancelled or are being replaced.
         package fileprivate(set) var cancelled: [UInt64] = []
 
         /// Another run counts, or none: they end without a word.
@@ -95,7 +95,12 @@ package struct JobScheduler: Sendable {
     /// `runs`: Those of this node, by their jobs; `nodes`: those that are up.
     package mutating func decide(_ runs: [UInt64: Run], nodes: [SlotQueue.Node], at now: Duration) -> Decision {
         let known = self.isStopped ? nil : self.known
-        let open = known?.open ?? []
+        let (held, stopping) = (known?.catalog.heldJobs ?? [:], known?.catalog.stoppingJobs ?? [])
+        var open = (known?.open ?? []).filter { held[$0.id] == nil }
+        for (place, job) in open.enumerated() where stopping.contains(job.id) {
+            // A run without this epoch may begin after a rollback, and then its end would be final.
+            if runs[job.id].map({ $0.epoch == job.epoch }) ?? true { open[place].isCancelRequested = true }
+        }
         var decision = Decision()
         decision.cancelled = open.filter { $0.isCancelRequested && runs[$0.id] != nil }.map(\.id)
         decision.abandoned = runs.filter { !JobOwnership.counts(run: $0.value.epoch, of: known?.catalog[$0.key]) }
@@ -111,7 +116,7 @@ package struct JobScheduler: Sendable {
             contents: self.contents,
             nodes: nodes
         )
-        self.waiting = verdict.waiting
+        self.waiting = verdict.waiting.merging(held) { $1 }
         decision.beginning = verdict.beginning.filter { self.begunAt[$0.id] == nil }
         for job in decision.beginning { self.begunAt[job.id] = now }
         self.contents = self.contents.filter { self.known?.catalog[$0.key]?.state.isTerminal == false }

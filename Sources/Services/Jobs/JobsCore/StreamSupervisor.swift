@@ -138,6 +138,9 @@ package struct StreamSupervisor: Sendable {
 
     /// As they are when a step is made.
     package var freeSlots = FreeSlots()
+
+    /// Whether the first failure is final although there are checkpoints, because a replaced job is waiting to resume.
+    package var failsFast = false
     private var placedAt: Int64 = 0
     private var phase = Phase.pausing(until: 0)
     private var now: Int64 = 0
@@ -241,7 +244,7 @@ package struct StreamSupervisor: Sendable {
     /// The news of a program's end may come behind that of its worker's.
     private mutating func ended(_ life: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
         guard life == self.life else { return [] }
-        let isFirst = self.isNew && self.committed.isEmpty && self.life == 1
+        let isFirst = self.isNew && (self.committed.isEmpty || self.failsFast) && self.life == 1
         if state == .failed, !isFirst, self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
             // It may be the node's fault, or that moment's: a disk, a lock of whoever ran before.
