@@ -1,0 +1,36 @@
+package import FluentSyntax
+
+extension Program {
+    /// Whether a cluster publishes actors for it, under a name that only one job may hold.
+    package var definesActors: Bool { self.calls { $0 == .distributedActor } }
+
+    /// Whether it needs a service that nodes have and worker processes lack, such as actors or the store.
+    package var usesNodeServices: Bool {
+        guard !self.joinsCluster else { return false }
+        return self.keepsData
+            || self.calls { builtin in
+                switch builtin.handler {
+                case .pure, .machine, .mapLookup, .output, .environment, .operator, .jobs: false
+                default: true
+                }
+            }
+    }
+
+    /// The names of the streams that it defines.
+    package var streamNames: [String] {
+        self.forms.compactMap { form in
+            if case .defineJob(let job) = form.kind, job.kind.isStream { job.name } else { nil }
+        }
+    }
+
+    private func calls(_ isWanted: (Builtin) -> Bool) -> Bool {
+        self.forms.contains { form in
+            form.containsAny { expression in
+                switch expression.kind {
+                case .builtin(let builtin, _), .constant(.builtin(let builtin)): isWanted(builtin)
+                default: false
+                }
+            }
+        }
+    }
+}

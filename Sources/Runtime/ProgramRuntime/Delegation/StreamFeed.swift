@@ -1,0 +1,81 @@
+internal import CoreTypes
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobsCore
+internal import Platform
+internal import Synchronization
+internal import WorkerService
+
+/// Runs in a worker process the streams that the top level on the job's manager submits.
+///
+/// Isolation: ``serve(_:in:)`` blocks the program's thread; ``add(_:)`` may come from any thread.
+final class StreamFeed: Sendable {
+    private let requests = Mutex<[StreamRequest]>([])
+    private let wakeup = Wakeup()
+
+    /// Receives the news that a stream has ended.
+    let send = Mutex<(@Sendable (ProgramNews) -> Void)?>(nil)
+
+    private static let pollMilliseconds: Int64 = 100
+
+    func add(_ request: StreamRequest) {
+        self.requests.withLock { $0.append(request) }
+        self.wakeup.signal()
+    }
+
+    /// Starts and cancels streams until the program is cancelled.
+    func serve(_ program: Program, in context: ProgramContext) {
+        var running: [UInt64: RunningJob] = [:]
+        var lastNumber: UInt64 = 0
+        while !context.wasCancelled {
+            for request in self.requests.withLock({ exchange(&$0, with: []) }) {
+                // Requests arrive in order, and a cancellation may arrive after its stream has ended.
+                if request.number > lastNumber {
+                    lastNumber = request.number
+                    running[request.number] = Self.start(request, of: program, in: context)
+                }
+                if request.isCancelled { running[request.number]?.cancel() }
+            }
+            // After a failure the manager starts another worker, and the streams that were stopped for it run again.
+            for (number, job) in running where [.finished, .cancelled].contains(job.state) && !context.wasCancelled {
+                let report = ProgramReport()
+                report.jobEnded(job.wait())
+                running[number] = nil
+                let detail = report.text(failure: nil, limit: JobCatalog.detailBytesLimit)
+                self.send.withLock { $0 }?(.streamEnded(number, detail: detail))
+            }
+            self.wakeup.wait(milliseconds: Self.pollMilliseconds)
+        }
+    }
+
+    /// Reports a stream that cannot be started as one that has failed.
+    private static func start(_ request: StreamRequest, of program: Program, in context: ProgramContext) -> RunningJob?
+    {
+        var failure = "the stream has no name"
+        do {
+            if let job = SubmittedJob(request.name, optionValues: request.optionValues) {
+                let definition = try job.definition(in: program)
+                return try context.start(definition, at: definition.range)
+            }
+        } catch let error as EvaluationError {
+            let diagnostic = Diagnostic(.error, error.code.name, error.code.message, at: error.range)
+            failure = DiagnosticRenderer(source: context.source).text(diagnostic)
+        } catch {
+            failure = (error as? WorkerRefusal)?.reason ?? "\(error)"
+        }
+        let id = JobID(rawValue: request.name)
+        context.observer.jobEnded(
+            JobSummary(
+                id: id,
+                name: request.name,
+                state: .failed,
+                failure: failure,
+                input: "",
+                output: "",
+                elapsed: .zero
+            )
+        )
+        return nil
+    }
+}

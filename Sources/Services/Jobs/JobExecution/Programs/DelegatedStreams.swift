@@ -1,0 +1,114 @@
+internal import Platform
+internal import Synchronization
+package import WorkerService
+
+/// The streams that a top level on a job's manager has submitted, and that a worker process runs.
+///
+/// The top level adds them and waits for them. The run that supervises the worker sends them to each new worker.
+///
+/// Isolation: any thread.
+package final class DelegatedStreams: Sendable {
+    /// The top level's reference to a stream.
+    package final class Ticket: Sendable {
+        package let number: UInt64
+        private let outcome = Mutex<ProgramResult??>(nil)
+        private let wakeup = Wakeup()
+
+        fileprivate init(_ number: UInt64) { self.number = number }
+
+        fileprivate func complete(_ result: ProgramResult?) {
+            self.outcome.withLock { $0 = .some(result) }
+            self.wakeup.signal()
+        }
+
+        /// Blocks until the stream has ended; the result is nil if its worker reported none.
+        package func wait() -> ProgramResult? {
+            while true {
+                if let result = self.outcome.withLock({ $0 }) { return result }
+                self.wakeup.wait()
+            }
+        }
+    }
+
+    private struct State {
+        /// The streams that have not ended: at most one for each definition of the program.
+        var open: [StreamRequest] = []
+        var tickets: [Ticket] = []
+        var lastNumber: UInt64 = 0
+        var isEvaluated = false
+        var isClosed = false
+    }
+
+    private let state = Mutex(State())
+
+    package init() {}
+
+    // MARK: The top level
+
+    /// Adds a stream, or attaches to the open one of that name, which an earlier evaluation of the top level has left.
+    ///
+    /// - Returns: Nil if this evaluation has submitted the stream already and it still runs.
+    package func submit(_ name: String, optionValues: [UInt8]) -> Ticket? {
+        self.state.withLock { state in
+            let known = state.open.first { $0.name == name }?.number
+            guard !state.tickets.contains(where: { $0.number == known }) else { return nil }
+            state.lastNumber += 1
+            let ticket = Ticket(known ?? state.lastNumber)
+            guard !state.isClosed else {
+                ticket.complete(nil)
+                return ticket
+            }
+            if known == nil {
+                state.open.append(StreamRequest(number: ticket.number, name: name, optionValues: optionValues))
+            }
+            state.tickets.append(ticket)
+            return ticket
+        }
+    }
+
+    package func cancel(_ ticket: Ticket) {
+        self.state.withLock { state in
+            if let place = state.open.firstIndex(where: { $0.number == ticket.number }) {
+                state.open[place].isCancelled = true
+            }
+        }
+    }
+
+    /// Records that every form of the top level has been evaluated.
+    package func noteEvaluated() { self.state.withLock { $0.isEvaluated = true } }
+
+    /// Releases a top level that has failed; the streams continue, because it may be evaluated again.
+    package func detach() {
+        let tickets = self.state.withLock { state in
+            state.isEvaluated = false
+            return exchange(&state.tickets, with: [])
+        }
+        for ticket in tickets { ticket.complete(nil) }
+    }
+
+    // MARK: The supervising run
+
+    package var open: [StreamRequest] { self.state.withLock { $0.open } }
+
+    /// The names of the open streams; nil while the top level may still add some.
+    package var expectedNames: Set<String>? {
+        self.state.withLock { $0.isEvaluated ? Set($0.open.map(\.name)) : nil }
+    }
+
+    package func end(_ number: UInt64, with result: ProgramResult?) {
+        let ticket = self.state.withLock { state -> Ticket? in
+            state.open.removeAll { $0.number == number }
+            return state.tickets.firstIndex { $0.number == number }.map { state.tickets.remove(at: $0) }
+        }
+        ticket?.complete(result)
+    }
+
+    /// Ends the open streams and all later ones, because there will be no more workers.
+    package func endAll(with result: ProgramResult?) {
+        let tickets = self.state.withLock { state in
+            (state.open, state.isClosed) = ([], true)
+            return exchange(&state.tickets, with: [])
+        }
+        for ticket in tickets { ticket.complete(result) }
+    }
+}
