@@ -41,8 +41,14 @@ package final class LocalProgram: RunnableProgram {
         let hasFailed = if case .finished = outcome { false } else { true }
         // What it sent before it failed was sent; its own failure says more than another one.
         if hasFailed { try? self.context.flushData() }
-        self.context.actors.finish(self.context, hasFailed: hasFailed)
+        if let reason = outcome.ending(of: self.context.source).failure, !self.context.wasCancelled {
+            self.context.observer.topLevelFailed(reason)
+            self.context.options.cluster?.streams?.detach()
+        }
+        // Actors run for as long as a stream does, and end if one fails.
         let failed = self.context.waitForAll()
+        let hasStreamFailed = failed?.state == .failed && failed?.stream != nil
+        self.context.actors.finish(self.context, hasFailed: hasFailed || hasStreamFailed)
         // A stream that took its last checkpoint when it was stopped has lost nothing: it has finished.
         if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }
         guard case .finished = outcome, let failed else { return outcome }
@@ -53,6 +59,10 @@ package final class LocalProgram: RunnableProgram {
 
     private func evaluate(runs: Bool) -> RunOutcome {
         if runs, let problem = self.program.submissionProblem(.error) { return .refused([problem]) }
+        if runs, let feed = self.context.options.streamFeed {
+            feed.serve(self.program, in: self.context)
+            return .finished
+        }
         do throws(ProgramProblem) {
             if runs, let only = self.context.options.only { return try self.start(only) }
             var evaluation = try ProgramEvaluation(self.program, context: self.context, isPlanning: !runs)
@@ -61,6 +71,7 @@ package final class LocalProgram: RunnableProgram {
             if let problem = evaluation.unplanned { throw problem }
             if runs {
                 try evaluation.submitOnlyJob()
+                self.context.options.cluster?.streams?.noteEvaluated()
                 try evaluation.serve()
             }
             return .finished

@@ -154,6 +154,9 @@ final class ProgramContext: Sendable {
     /// Has a job run, here or by the program's cluster.
     func start(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
         if self.options.submitsJobs { return try self.submit(definition, at: range) }
+        if case .stream(let stream) = definition, let streams = self.options.cluster?.streams {
+            return try self.delegate(stream, to: streams, at: range)
+        }
         return switch definition {
         case .job(let job): try self.start(job, at: range)
         case .stream(let stream): try self.start(stream, at: range)

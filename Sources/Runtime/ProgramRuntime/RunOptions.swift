@@ -62,6 +62,9 @@ package struct RunOptions: Sendable {
     /// The one job that is meant; nil: the program runs as a whole.
     package var only: SubmittedJob?
 
+    /// Supplies the streams to run instead of the program's forms, in the worker of a job whose manager evaluates them.
+    var streamFeed: StreamFeed?
+
     /// Whether values of the top level are printed.
     package var showsValues = false
 

@@ -43,6 +43,7 @@ package final class ProgramSession: Sendable {
     private let report = ProgramReport()
     private let link = Mutex<ProgramLink?>(nil)
     private let requested = RequestedWorkers()
+    private let feed = StreamFeed()
 
     private static let progressMilliseconds: Int64 = 250
 
@@ -81,6 +82,7 @@ package final class ProgramSession: Sendable {
         )
         self.link.withLock { $0 = link }
         self.requested.send.withLock { $0 = { link.send($0) } }
+        self.feed.send.withLock { $0 = { link.send($0) } }
         link.connect()
         link.every(milliseconds: Self.progressMilliseconds) { self.look() }
         let description = self.awaitDescription()
@@ -113,7 +115,7 @@ package final class ProgramSession: Sendable {
         }
         if isStopRequested { program.cancel() }
         let outcome = program.run()
-        if self.report.hasFailure, case .cancelled = outcome { return (.failed, "one of its jobs failed") }
+        if let failure = self.report.firstFailure, case .cancelled = outcome { return (.failed, failure) }
         if self.state.withLock({ $0.isStopRequested }), case .finished = outcome { return (.cancelled, nil) }
         return outcome.ending(of: source)
     }
@@ -126,6 +128,7 @@ package final class ProgramSession: Sendable {
         )
         options.only = SubmittedJob(description.job, optionValues: description.optionValues)
         options.settings = description.settings
+        if description.job == StreamRequest.jobName { options.streamFeed = self.feed }
         options.streaming.stateDirectory = self.stateDirectory
         options.streaming.resumes = true
         if !description.savepoint.isEmpty { options.streaming.beginning = description.savepoint }
@@ -174,6 +177,7 @@ package final class ProgramSession: Sendable {
             case .stop:
                 state.isStopRequested = true
                 return state.program
+            case .stream(let request): self.feed.add(request)
             case .alive: break
             case .workerEnded(let number, let how): self.requested.end(number, ProcessEnd(text: how))
             }
@@ -187,8 +191,10 @@ package final class ProgramSession: Sendable {
         guard self.clock.now - self.state.withLock({ $0.heardAt }) < Self.silenceLimit else {
             return self.onEnd("the job's manager says nothing any more")
         }
-        self.link.withLock { $0 }?.send(.progress(self.report.streams))
+        // The manager must learn of a failure before the checkpoints that it causes.
+        let hasFailure = self.report.hasFailure
+        self.link.withLock { $0 }?.send(.progress(self.report.streams + self.report.failures))
         // The others stop behind a last checkpoint, and all of them go on from there.
-        if self.report.hasFailure { self.state.withLock { $0.program }?.cancel() }
+        if hasFailure { self.state.withLock { $0.program }?.cancel() }
     }
 }

@@ -33,6 +33,9 @@ package struct ClusterRunOptions: Sendable {
     /// The number of times that a job restarts lost subtasks; nil selects the default.
     package var restartLimit: Int?
 
+    /// Runs the program's streams in a worker process; nil if they run in this one.
+    package var streams: DelegatedStreams?
+
     package init(
         launcher: any WorkerLauncher,
         host: String,

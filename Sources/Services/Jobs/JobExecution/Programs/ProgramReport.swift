@@ -9,6 +9,7 @@ package final class ProgramReport: RunObserver {
         var jobs: [JobSummary] = []
         var lines: [String] = []
         var actors: [String] = []
+        var topLevelFailure: String?
         var running: [(name: String, snapshot: @Sendable () -> JobSnapshot)] = []
     }
 
@@ -42,15 +43,36 @@ package final class ProgramReport: RunObserver {
         self.state.withLock { $0.running }.compactMap { $0.snapshot().stream?.status.text }
     }
 
+    /// Describes the first job that has failed.
+    package var firstFailure: String? {
+        self.state.withLock { $0.jobs.first { $0.state == .failed } }.map { "job \($0.name) failed: \($0.failure)" }
+    }
+
+    /// The jobs that have failed, and the top level if it has, each as the text of a ``StreamStatus``.
+    package var failures: [String] {
+        let (jobs, topLevel) = self.state.withLock { ($0.jobs, $0.topLevelFailure) }
+        let failed = jobs.filter { $0.state == .failed }.map { ($0.name, $0.failure) }
+        return (failed + (topLevel.map { [("top level", $0)] } ?? [])).map { name, reason in
+            var status = StreamStatus()
+            (status.job, status.state, status.warning) = (name, JobState.failed.rawValue, reason)
+            return status.text
+        }
+    }
+
+    package func topLevelFailed(_ reason: String) { self.state.withLock { $0.topLevelFailure = reason } }
+
+    /// Names the actor types that run; nil if there are none.
+    package var actorActivity: String? {
+        self.state.withLock { $0.actors.isEmpty ? nil : "runs actors: \($0.actors.joined(separator: ", "))" }
+    }
+
     /// The batch jobs that run.
     package var batches: [BatchStatus] { self.state.withLock { $0.running }.compactMap { $0.snapshot().batch } }
 
     /// How far the batch jobs are that run, for people.
     package var situation: String {
-        let (running, actors) = self.state.withLock { ($0.running, $0.actors) }
-        guard !running.isEmpty else {
-            return actors.isEmpty ? "evaluates its program" : "runs actors: \(actors.joined(separator: ", "))"
-        }
+        let running = self.state.withLock { $0.running }
+        guard !running.isEmpty else { return self.actorActivity ?? "evaluates its program" }
         return running.map { $0.snapshot().situation }.joined(separator: "; ")
     }
 

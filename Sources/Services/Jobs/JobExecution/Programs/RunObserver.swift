@@ -12,6 +12,9 @@ package protocol RunObserver: AnyObject, Sendable {
     /// The nodes of a cluster run these types of actors for the program; none: not any more.
     func actorsRun(_ types: [String])
 
+    /// A top-level form has failed; jobs that were submitted before it may still run.
+    func topLevelFailed(_ reason: String)
+
     /// What `println` prints: a line without its end, not always UTF-8.
     func printLine(_ line: [UInt8])
 
@@ -21,6 +24,7 @@ package protocol RunObserver: AnyObject, Sendable {
 
 extension RunObserver {
     package func actorsRun(_ types: [String]) {}
+    package func topLevelFailed(_ reason: String) {}
 }
 
 package enum LogLevel: String, Sendable {

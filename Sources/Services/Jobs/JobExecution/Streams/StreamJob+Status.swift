@@ -77,6 +77,7 @@ extension StreamJob {
         let silent = self.counters.silentSplits
         if silent.count > 0 { (status.silentCount, status.splitSilence) = (silent.count, silent.milliseconds) }
         if state.phase == .created { status.warning = state.startWait }
+        if state.phase == .failing { status.warning = state.failure?.message }
         let splits = self.counters.splits
         status.splitCount = Int64(splits.count)
         status.idleCount = Int64(splits.idle)

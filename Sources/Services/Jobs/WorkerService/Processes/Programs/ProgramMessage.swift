@@ -43,10 +43,12 @@ package enum ProgramOrder: Hashable, Sendable {
     case alive
     /// A worker that was hired by this number has ended, in this way.
     case workerEnded(UInt64, how: String)
+    /// Start or cancel a stream; sent only if the job of the description is ``StreamRequest/jobName``.
+    case stream(StreamRequest)
 
     private enum Tag: UInt8 {
         case run = 1
-        case stored, stop, alive, workerEnded, trace
+        case stored, stop, alive, workerEnded, trace, stream
     }
 
     package var bytes: [UInt8] {
@@ -63,6 +65,9 @@ package enum ProgramOrder: Hashable, Sendable {
             writer.write(Tag.stored.rawValue)
             writer.write(stream)
             writer.write(number)
+        case .stream(let request):
+            writer.write(Tag.stream.rawValue)
+            request.write(to: &writer)
         case .stop: writer.write(Tag.stop.rawValue)
         case .alive: writer.write(Tag.alive.rawValue)
         case .workerEnded(let number, let how):
@@ -79,6 +84,7 @@ package enum ProgramOrder: Hashable, Sendable {
         case .trace: self = .trace(try TraceContext(from: &reader), place: try reader.readText())
         case .run: self = .run(try ProgramDescription(from: &reader))
         case .stored: self = .stored(stream: try reader.readText(), number: try reader.read())
+        case .stream: self = .stream(try StreamRequest(from: &reader))
         case .stop: self = .stop
         case .alive: self = .alive
         case .workerEnded: self = .workerEnded(try reader.read(), how: try reader.readText())
@@ -104,10 +110,12 @@ package enum ProgramNews: Hashable, Sendable {
     case release(UInt64)
     /// One of its spans has begun, or ended: only where they are wanted.
     case span(RecordedSpan)
+    /// The stream of a ``StreamRequest`` has ended without a failure.
+    case streamEnded(UInt64, detail: String)
 
     private enum Tag: UInt8 {
         case join = 1
-        case published, progress, ended, request, release, span
+        case published, progress, ended, request, release, span, streamEnded
     }
 
     /// Grows with every change of a message: the two sides must be the same there.
@@ -142,6 +150,10 @@ package enum ProgramNews: Hashable, Sendable {
             address.write(to: &writer)
             writer.write(token.high)
             writer.write(token.low)
+        case .streamEnded(let number, let detail):
+            writer.write(Tag.streamEnded.rawValue)
+            writer.write(number)
+            writer.write(detail)
         case .release(let number):
             writer.write(Tag.release.rawValue)
             writer.write(number)
@@ -177,6 +189,7 @@ package enum ProgramNews: Hashable, Sendable {
                 try WorkerAddress(from: &reader),
                 JobToken(high: try reader.read(), low: try reader.read())
             )
+        case .streamEnded: self = .streamEnded(try reader.read(), detail: try reader.readText())
         case .release: self = .release(try reader.read())
         case .span: self = .span(try RecordedSpan(from: &reader))
         case nil: throw .invalid("the kind of message", offset: 0)
