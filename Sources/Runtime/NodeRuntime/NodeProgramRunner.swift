@@ -23,6 +23,11 @@ struct NodeProgramRunner: ProgramRunner {
 
     func definesStream(_ submission: JobSubmission) -> Bool { self.runtime.definesStream(submission) }
 
+    func usesNodeServices(_ submission: JobSubmission) -> Bool {
+        submission.job.isEmpty
+            && self.check(SourceFile(name: submission.name, bytes: submission.source))?.usesNodeServices == true
+    }
+
     func files(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramFiles {
         self.runtime.files(of: submission, isWanted: isWanted)
     }
@@ -64,7 +69,10 @@ struct NodeProgramRunner: ProgramRunner {
 
     private func actors(of attempt: ProgramAttempt) -> ClusterActors {
         let node = self.node
-        let replace: @Sendable (UInt64) -> Void = { CatalogClient(node: node, job: $0).cancel() }
+        let replace: @Sendable (UInt64) -> Void = { job in
+            // The catalog ends a predecessor when the streams of this job run. Until then it must be able to resume.
+            if job != attempt.submission.predecessor { CatalogClient(node: node, job: job).cancel() }
+        }
         return ClusterActors(
             job: attempt.job,
             epoch: attempt.epoch,

@@ -38,6 +38,8 @@ extension RuntimeConfiguration {
         }
         review.definesStream = program.definesStream(for: submission)
         review.keepsData = program.keepsData
+        review.definesActors = program.definesActors && !program.forms.contains { $0.definesJob(submission.job) }
+        review.usesNodeServices = program.usesNodeServices
         review.inputs = self.files(of: submission, program, isWanted: isWanted).inputs
         return review
     }
@@ -90,5 +92,11 @@ extension Program {
             guard case .defineJob(let job) = form.kind, job.kind.isStream else { return false }
             return submission.job.isEmpty || job.name == submission.job
         }
+    }
+}
+
+extension Expression {
+    fileprivate func definesJob(_ name: String) -> Bool {
+        if case .defineJob(let job) = self.kind { job.name == name } else { false }
     }
 }

@@ -17,10 +17,16 @@ package struct JobsClient: Sendable {
 
     private static let lookMilliseconds: Int64 = 250
 
+    /// Whether all nodes can replace a running stream, and run streams together with actors.
+    package var supportsHandover: Bool {
+        get async { await self.node.version(of: .jobs) >= JobCatalog.handoverVersion }
+    }
+
     /// Submits a program.
     ///
     /// `isStream`: Whether the program has streams, which may change their parallelism from run to run; `places`: the nodes
-    /// that see what it reads, nil: all do.
+    /// that see what it reads, nil: all do. With `newestJob`, which needs ``supportsHandover``, the predecessor may still
+    /// run, and the submission is refused if a job of the same name is newer.
     ///
     /// - Returns: The number of the job: of the one that is there already where its key has come before. Nil where as many
     ///   jobs run or wait as a cluster takes.
@@ -28,7 +34,8 @@ package struct JobsClient: Sendable {
     package func submit(
         _ program: JobSubmission,
         isStream: Bool,
-        on places: [ReplicaID]? = nil
+        on places: [ReplicaID]? = nil,
+        newestJob: UInt64? = nil
     ) async throws(ClusterError) -> UInt64? {
         var program = program
         program.submittedAt = SystemWallClock().millisecondsSince1970
@@ -37,7 +44,8 @@ package struct JobsClient: Sendable {
             program.settings.fixParallelism(on: nodes.map(\.host), processorCount: Processors.count)
         }
         try await self.node.makeGroup(JobCatalog.group, of: .jobs)
-        let result = try await self.node.call(.command(JobCommand.submit(program).encoded), group: JobCatalog.group)
+        let command = newestJob.map { JobCommand.replace(program, newest: $0) } ?? .submit(program)
+        let result = try await self.node.call(.command(command.encoded), group: JobCatalog.group)
         guard case .done(let id) = JobOutcome(result) else { return nil }
         return id
     }

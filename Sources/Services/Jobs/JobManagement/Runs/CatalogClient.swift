@@ -60,7 +60,15 @@ package struct CatalogClient {
         return epoch
     }
 
+    /// Ends the job, or suspends it if it is being replaced.
+    ///
+    /// If no leader answers, the job gets another run, which ends at once.
+    func end(_ ending: RunEnding, epoch: UInt64, whileWanted isWanted: () -> Bool) {
+        _ = self.command(.end(self.job, epoch: epoch, ending.state, detail: ending.detail), whileWanted: isWanted)
+    }
+
     private static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID) -> String {
+        if last == JobCatalog.resumed { return "the job that was to replace it did not start" }
         guard let last, last != JobCatalog.nobody else { return "the node that managed it was stopped" }
         return "node \(last.node), which managed it, was \(last.node == manager.node ? "started again" : "lost")"
     }

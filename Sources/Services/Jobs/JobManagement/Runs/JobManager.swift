@@ -215,10 +215,15 @@ package final class JobManager: NodeService {
 
     private func begin(_ job: JobCatalog.Job) {
         let isStream = self.runner.definesStream(job.program)
+        let (node, runner, workers, traces) = (self.node, self.runner, self.workers, self.traces)
         let run: any ManagedRun =
-            isStream
-            ? StreamProgramRun(job, node: self.node, runner: self.runner, workers: self.workers, traces: self.traces)
-            : ProgramRun(job, node: self.node, runner: self.runner, workers: self.workers, traces: self.traces)
+            if !isStream {
+                ProgramRun(job, node: node, runner: runner, workers: workers, traces: traces)
+            } else if runner.usesNodeServices(job.program) {
+                MixedProgramRun(job, node: node, runner: runner, workers: workers, traces: traces)
+            } else {
+                StreamProgramRun(job, node: node, runner: runner, workers: workers, traces: traces)
+            }
         do {
             let thread = try WorkThread(name: isStream ? "weir-stream" : "weir-program")
             self.state.withLock { state in

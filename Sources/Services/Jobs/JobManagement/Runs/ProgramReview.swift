@@ -11,6 +11,12 @@ package struct ProgramReview: Sendable {
     /// Whether it has actors or exact data.
     package var keepsData = false
 
+    /// Whether it has actors, which only one job of its name may run.
+    package var definesActors = false
+
+    /// Whether it uses services that worker processes lack.
+    package var usesNodeServices = false
+
     /// What its jobs read, as far as that is known before it runs.
     package var inputs: [FilePatterns] = []
 

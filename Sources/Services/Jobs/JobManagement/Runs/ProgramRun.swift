@@ -67,6 +67,9 @@ final class ProgramRun: ManagedRun {
     private let runner: any ProgramRunner
     private let workers: ClusterWorkers
     private let traces: NodeTraces
+
+    /// Runs the program's streams; nil if it has none.
+    private let streams: DelegatedStreams?
     private let state = Mutex(State())
     private let wakeup = Wakeup()
     private let clock = SystemMonotonicClock()
@@ -76,8 +79,10 @@ final class ProgramRun: ManagedRun {
         node: ClusterNode,
         runner: any ProgramRunner,
         workers: ClusterWorkers,
-        traces: NodeTraces
+        traces: NodeTraces,
+        _ streams: DelegatedStreams? = nil
     ) {
+        self.streams = streams
         self.before = job.workers
         self.inputSites = InputSites(known: job.sites)
         self.job = job.withoutNodes
@@ -107,6 +112,12 @@ final class ProgramRun: ManagedRun {
         }
     }
 
+    /// What the top level does apart from its jobs, as phrases.
+    var activities: [String] {
+        let (report, problem) = self.state.withLock { ($0.report, $0.problem) }
+        return [report?.actorActivity, problem.map { "its top level is retried: \($0)" }].compactMap(\.self)
+    }
+
     private func finish(_ end: End) {
         let program = self.state.withLock { state in
             state.end = state.end ?? end
@@ -118,7 +129,17 @@ final class ProgramRun: ManagedRun {
 
     // MARK: Running
 
+    /// Turns the end of the top level into the end of the job.
+    typealias Conclusion = (JobCatalog.Job.State, ProgramReport, _ failure: String?) -> RunEnding
+
     func run() {
+        let isWanted = { self.state.withLock { $0.end != .abandoned } }
+        guard let epoch = self.catalog.begin(self.job, by: self.workers.id, whileWanted: isWanted) else { return }
+        self.run(epoch: epoch) { RunEnding($0, $1, failure: $2) }
+    }
+
+    /// Evaluates the program in a run that has begun, and ends the job unless the run is abandoned.
+    func run(epoch: UInt64, _ conclude: Conclusion) {
         defer {
             self.state.withLock { state in
                 // What they were given leads back here: they would keep each other.
@@ -126,24 +147,23 @@ final class ProgramRun: ManagedRun {
                 state.report = nil
             }
         }
-        let isWanted = { self.state.withLock { $0.end != .abandoned } }
-        guard let epoch = self.catalog.begin(self.job, by: self.workers.id, whileWanted: isWanted) else { return }
         self.state.withLock { $0.epoch = epoch }
         let span = self.traces.recorder.begin(run: self.job, epoch: epoch)
-        span.end(failure: self.run(epoch, under: span))
+        span.end(failure: self.run(epoch, under: span, conclude))
     }
 
     /// - Returns: Why it failed; nil where it didn't.
-    private func run(_ epoch: UInt64, under span: OpenSpan) -> String? {
+    private func run(_ epoch: UInt64, under span: OpenSpan, _ conclude: Conclusion) -> String? {
         var report = self.makeReport()
+        func end(_ state: JobCatalog.Job.State, _ failure: String?) -> String? {
+            self.catalog.end(conclude(state, report, failure), epoch: epoch) {
+                self.state.withLock { $0.end != .abandoned }
+            }
+            return failure
+        }
         let source = SourceFile(name: self.job.program.name, bytes: self.job.program.source)
         guard let program = self.runner.check(source) else {
-            return self.end(
-                epoch,
-                .failed,
-                report,
-                "the program doesn't check on this node: run the same weir everywhere"
-            )
+            return end(.failed, "the program doesn't check on this node: run the same weir everywhere")
         }
         self.waitForInput()
         var attempt: ProgramAttempt
@@ -151,7 +171,7 @@ final class ProgramRun: ManagedRun {
             attempt = try self.makeAttempt(epoch)
             attempt.trace = SpanParent(span.traceContext, recorder: self.traces.recorder)
         } catch {
-            return self.end(epoch, .failed, report, "\(error)")
+            return end(.failed, "\(error)")
         }
         var patience = TakeoverPatience(isTakenOver: self.job.runCount > 0)
         while true {
@@ -163,7 +183,7 @@ final class ProgramRun: ManagedRun {
             let (state, failure) = outcome.ending(of: source)
             guard state == .failed, patience.failed(after: self.clock.now - startedAt), self.pause() else {
                 defer { self.runner.cleanUp(after: program, job: self.job.id) }
-                return self.end(epoch, JobCatalog.Job.State(state), report, failure)
+                return end(JobCatalog.Job.State(state), failure)
             }
             // Of several lines the first says it.
             self.state.withLock { $0.problem = failure?.split(separator: "\n").first.map { String($0) } }
@@ -246,6 +266,7 @@ final class ProgramRun: ManagedRun {
             keepsOutput: { self.state.withLock { $0.end == .abandoned } }
         )
         cluster.place = "node \(self.workers.id)"
+        cluster.streams = self.streams
         cluster.files = { [needs, parameters] call, source, outputs, readerCount in
             guard let input = FilePatterns(call) else { return nil }
             let workers = self.makeWorkers(on: needs, count: workerCount, readerCount: readerCount)
@@ -282,18 +303,6 @@ final class ProgramRun: ManagedRun {
     }
 
     // MARK: The catalog
-
-    /// - Returns: The failure.
-    private func end(
-        _ epoch: UInt64,
-        _ state: JobCatalog.Job.State,
-        _ report: ProgramReport,
-        _ failure: String?
-    ) -> String? {
-        let detail = report.text(failure: failure, limit: JobCatalog.detailBytesLimit)
-        _ = self.command(.end(self.job.id, epoch: epoch, state, detail: detail))
-        return failure
-    }
 
     private func command(_ command: JobCommand) -> UInt64? {
         self.catalog.command(command) { self.state.withLock { $0.end != .abandoned } }

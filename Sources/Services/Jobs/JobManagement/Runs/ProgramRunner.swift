@@ -16,6 +16,9 @@ package protocol ProgramRunner: Sendable {
     func content(of submission: JobSubmission) -> SlotQueue.Content
     func definesStream(_ submission: JobSubmission) -> Bool
 
+    /// Whether the top level must be evaluated on a node, because it uses services that worker processes lack.
+    func usesNodeServices(_ submission: JobSubmission) -> Bool
+
     /// Evaluates the definitions of a program until `isWanted` returns false, and returns the files that they name.
     func files(of submission: JobSubmission, isWanted: @escaping @Sendable () -> Bool) -> ProgramFiles
 

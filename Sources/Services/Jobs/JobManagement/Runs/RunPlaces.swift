@@ -31,7 +31,7 @@ final class RunPlaces: Sendable {
         for (job, epoch) in epochs {
             let nodes = self.workers.nodes(of: job)
             // A batch job's that was lost at the last place, and has no successor yet, isn't forgotten.
-            let before = runs[job] is StreamProgramRun ? [] : logged[epoch]?.nodes ?? []
+            let before = runs[job] is ProgramRun ? logged[epoch]?.nodes ?? [] : []
             let place = Place(nodes: nodes, sites: runs[job]?.sites ?? [])
             guard !nodes.isEmpty, place != logged[epoch], before.count...JobCommand.workersLimit ~= nodes.count else {
                 continue

@@ -24,8 +24,9 @@ final class StreamProgramRun: ManagedRun {
         /// Checkpoints to be proposed again.
         var refused: [StreamCheckpoint] = []
 
-        /// What nodes were asked to have on their disks, by number.
-        var copies: [UInt64: OpenCopy] = [:]
+        /// Whether the job is a replacement that has not been confirmed, and the newest report that its trial has not seen.
+        var isOnTrial: Bool
+        var unreadReport: [String]?
 
         /// The node that runs the program, and workers that its streams have beside it, by the numbers that it gave them.
         var home: ReplicaID?
@@ -38,12 +39,6 @@ final class StreamProgramRun: ManagedRun {
         var spans = OpenSpans()
     }
 
-    private struct OpenCopy {
-        let order: StreamSupervisor.CopyOrder
-        var isAsked = false
-        var answeredAt: Duration
-    }
-
     /// As the log had it when this run was made.
     private let job: JobCatalog.Job
     private let node: ClusterNode
@@ -51,6 +46,10 @@ final class StreamProgramRun: ManagedRun {
     private let runner: any ProgramRunner
     private let workers: ClusterWorkers
     private let traces: NodeTraces
+    private let copies: CheckpointCopies
+
+    /// The streams that a top level on this node submits; nil if the worker evaluates the top level.
+    private let delegated: DelegatedStreams?
     private let clock = SystemMonotonicClock()
     private let state: Mutex<State>
     private let wakeup = Wakeup()
@@ -59,31 +58,30 @@ final class StreamProgramRun: ManagedRun {
     private static let aliveMilliseconds: Int64 = 1_000
     private static let lookInterval = Duration.seconds(5)
 
-    /// A node that says nothing of its copy for so long is given up for this checkpoint.
-    private static let copySilenceLimit = Duration.seconds(10)
-
-    /// What takes longer is asked for again and again.
-    private static let questionMilliseconds: Int64 = 1_000
-
     init(
         _ job: JobCatalog.Job,
         node: ClusterNode,
         runner: any ProgramRunner,
         workers: ClusterWorkers,
-        traces: NodeTraces
+        traces: NodeTraces,
+        _ delegated: DelegatedStreams? = nil
     ) {
+        self.delegated = delegated
+        self.copies = CheckpointCopies(node: node, job: job.id)
         self.runner = runner
         self.job = job.withoutNodes
         self.node = node
         self.catalog = CatalogClient(node: node, job: job.id)
         self.workers = workers
         self.traces = traces
-        self.state = Mutex(State(needs: NodeNeeds(labels: job.program.labels)))
+        self.state = Mutex(State(isOnTrial: job.handover != nil, needs: NodeNeeds(labels: job.program.labels)))
     }
 
     var epoch: UInt64? { self.state.withLock { $0.epoch } }
 
     var workerCount: Int? { self.state.withLock { $0.workerCount } }
+
+    var isOnTrial: Bool { self.state.withLock { $0.isOnTrial } }
 
     func cancel() { self.leave(.stopRequested) }
 
@@ -128,7 +126,13 @@ final class StreamProgramRun: ManagedRun {
         var listener: ProgramListener?
         var aliveAt: Int64 = 0
         var isOver = false
+        var ending: RunEnding?
         var spans: StreamRunSpans
+        var trial: ReplacementTrial?
+
+        /// The number of the newest worker, and the requests that it has received; nil until it has connected.
+        var workerNumber = 0
+        var sent: [StreamRequest]?
     }
 
     /// For those who want streams to move sooner or later than is usual.
@@ -145,6 +149,11 @@ final class StreamProgramRun: ManagedRun {
     func run() {
         let isWanted = { self.state.withLock { !$0.isAbandoned } }
         guard let epoch = self.catalog.begin(self.job, by: self.workers.id, whileWanted: isWanted) else { return }
+        self.run(epoch: epoch) { self.catalog.end($0, epoch: epoch, whileWanted: isWanted) }
+    }
+
+    /// Supervises the streams in a run that has begun; `end` is not called if the run is abandoned.
+    func run(epoch: UInt64, _ end: (RunEnding) -> Void) {
         self.state.withLock { $0.epoch = epoch }
         // Only now does nobody else add checkpoints.
         guard let job = self.catalog.read() else { return }
@@ -159,21 +168,22 @@ final class StreamProgramRun: ManagedRun {
             inputs: self.runner.files(of: job.program) { self.state.withLock { !$0.isAbandoned } }.inputs,
             spans: StreamRunSpans(self.traces.recorder.begin(run: job, epoch: epoch))
         )
-        while !life.isOver, isWanted() {
+        if job.handover != nil { life.trial = ReplacementTrial() } else { self.endTrial(&life) }
+        life.supervisor.failsFast = job.handover == .starting
+        while !life.isOver, self.state.withLock({ !$0.isAbandoned }) {
             let now = Int64(self.clock.now / .milliseconds(1))
             self.step(.tick(now: now), &life)
             self.look(at: self.workers.nodes, &life)
-            let inputs = self.state.withLock { state in
-                defer { state.inputs = [] }
-                return state.inputs
-            }
-            for input in inputs { self.step(input, &life) }
+            let (inputs, report) = self.state.withLock { (exchange(&$0.inputs, with: []), $0.unreadReport.take()) }
+            if let report { self.judge(report, &life) }
+            for input in life.trial?.admit(inputs) ?? inputs { self.step(input, &life) }
+            self.sendRequests(&life)
             let refused = self.state.withLock { state in
                 defer { state.refused = [] }
                 return state.refused
             }
             for checkpoint in refused { self.log(checkpoint, epoch) }
-            self.askForCopies(epoch)
+            self.copies.poll(epoch: epoch) { self.leave(.copied($0, problem: $1)) }
             if now - life.aliveAt >= Self.aliveMilliseconds {
                 life.aliveAt = now
                 life.listener?.send(.alive)
@@ -184,6 +194,7 @@ final class StreamProgramRun: ManagedRun {
             }
             if !life.isOver { self.wakeup.wait(milliseconds: Self.tickMilliseconds) }
         }
+        if let ending = life.ending { end(ending) }
         self.workers.placements.forget(self.id)
         life.worker?.end()
         self.dismissAll()
@@ -217,6 +228,7 @@ final class StreamProgramRun: ManagedRun {
 
     private func step(_ input: StreamSupervisor.Input, _ life: inout Life) {
         life.spans.note(input)
+        if input == .heard(life: life.workerNumber) { life.sent = life.sent ?? [] }
         if case .workerEnded(let number, let how, _) = input, life.spans.isNewest(number) {
             self.endSpans(because: "its process \(how)")
         }
@@ -229,18 +241,17 @@ final class StreamProgramRun: ManagedRun {
 
     private func perform(_ effect: StreamSupervisor.Effect, _ life: inout Life) {
         switch effect {
-        case .copy(let order):
-            self.state.withLock { $0.copies[order.number] = OpenCopy(order: order, answeredAt: self.clock.now) }
+        case .copy(let order): self.copies.add(order)
         case .launch(let number, let node): self.launch(number, on: node, &life)
         case .log(let checkpoint): self.log(checkpoint, life.epoch)
         case .answer(let checkpoint, _):
             life.spans.end(checkpoint)
+            self.endTrial(&life)
             life.listener?.send(.stored(stream: checkpoint.stream, number: checkpoint.number))
         case .stop: life.listener?.send(.stop)
         case .endWorker: life.worker?.end()
-        case .end(let state, let detail): self.end(state, detail, &life)
-        case .giveUp(let reason):
-            self.end(.failed, ProgramReport().text(failure: reason, limit: JobCatalog.detailBytesLimit), &life)
+        case .end(let state, let detail): self.end(RunEnding(state: state, detail: detail), &life)
+        case .giveUp(let reason): self.end(RunEnding(.failed, failure: reason), &life)
         case .abandon: life.isOver = true
         case .restart(let restart): self.tell(restart, life.epoch)
         case .note(let text): self.node.note("job-\(self.id) \(text)")
@@ -256,12 +267,9 @@ final class StreamProgramRun: ManagedRun {
         self.catalog.note(restart.isFailure ? .failure : .move, because: reason, on: node, epoch)
     }
 
-    private func end(_ state: JobCatalog.Job.State, _ detail: String, _ life: inout Life) {
-        life.spans.endsAs = state
-        // Where nobody answers, the job is begun again, and ends at once.
-        _ = self.catalog.command(.end(self.id, epoch: life.epoch, state, detail: detail)) {
-            self.state.withLock { !$0.isAbandoned }
-        }
+    private func end(_ ending: RunEnding, _ life: inout Life) {
+        life.spans.endsAs = ending.state
+        life.ending = ending
         life.isOver = true
     }
 
@@ -282,16 +290,50 @@ final class StreamProgramRun: ManagedRun {
         }
     }
 
+    // MARK: Replacing another job
+
+    /// Confirms the handover if the streams run, and fails the worker if one of them has failed.
+    private func judge(_ report: [String], _ life: inout Life) {
+        guard life.trial != nil else { return }
+        let statuses = report.compactMap { StreamStatus(parsing: $0) }
+        let inherited = statuses.isEmpty ? nil : Set(self.job.checkpoints.map(\.stream))
+        switch life.trial?.observe(statuses, expected: self.delegated.map(\.expectedNames) ?? inherited) {
+        case .started:
+            let answer = self.catalog.command(.confirm(self.id, epoch: life.epoch)) { false }
+            if answer != nil { self.endTrial(&life) }
+        case .failed(let reason):
+            // Its other streams must not take a last checkpoint, which would confirm the handover.
+            life.worker?.end()
+            let detail = RunEnding(.failed, failure: reason).detail
+            self.step(.programEnded(life: life.workerNumber, .failed, detail: detail), &life)
+        case .undecided, nil: break
+        }
+    }
+
+    private func endTrial(_ life: inout Life) {
+        for input in life.trial.take()?.remainder ?? [] { self.leave(input) }
+        life.supervisor.failsFast = false
+        self.state.withLock { $0.isOnTrial = false }
+    }
+
     // MARK: Workers
+
+    private func sendRequests(_ life: inout Life) {
+        guard let sent = life.sent, let open = self.delegated?.open else { return }
+        for request in open where !sent.contains(request) { life.listener?.send(.stream(request)) }
+        life.sent = open
+    }
 
     private func launch(_ number: Int, on node: ReplicaID, _ life: inout Life) {
         self.dismissAll()
         life.listener?.close()
         // What is known is the last worker's.
         self.state.withLock { state in
-            state.streams = []
+            (state.streams, state.unreadReport) = ([], nil)
             state.home = node
         }
+        (life.workerNumber, life.sent) = (number, nil)
+        if life.trial != nil { life.trial = ReplacementTrial() }
         let entropy = SystemEntropy()
         let token = JobToken(high: entropy.next(), low: entropy.next())
         let trace = life.spans.launch(number, on: node)
@@ -335,7 +377,7 @@ final class StreamProgramRun: ManagedRun {
         let machineCount = self.workers.nodes.meeting(needs).machineCount
         description.machineCount = min(workerCount, machineCount)
         description.savepoint = self.program.savepoint
-        description.job = self.program.job
+        description.job = self.delegated == nil ? self.program.job : StreamRequest.jobName
         description.optionValues = self.program.optionValues
         return description
     }
@@ -348,7 +390,8 @@ final class StreamProgramRun: ManagedRun {
         case .published(let stream, let number, let digest):
             let checkpoint = StreamCheckpoint(job: self.id, stream: stream, number: number, digest: digest)
             self.leave(.published(checkpoint, life: life))
-        case .progress(let streams): self.state.withLock { $0.streams = streams }
+        case .progress(let streams): self.state.withLock { ($0.streams, $0.unreadReport) = (streams, streams) }
+        case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))
         case .ended(let state, let detail):
             self.leave(.programEnded(life: life, JobCatalog.Job.State(state), detail: detail))
         case .request(let number, let worker, let address, let token):
@@ -394,50 +437,5 @@ final class StreamProgramRun: ManagedRun {
             return state.requested.values.map { $0 }
         }
         for member in requested { member.end() }
-    }
-
-    // MARK: Copies
-
-    /// Asks every node for which an order is open how far it is.
-    private func askForCopies(_ epoch: UInt64) {
-        let now = self.clock.now
-        let (questions, lost) = self.state.withLock { state in
-            let lost = state.copies.values.filter { now - $0.answeredAt >= Self.copySilenceLimit }.map(\.order)
-            for order in lost { state.copies[order.number] = nil }
-            let due = state.copies.values.filter { !$0.isAsked }.map(\.order).sorted { $0.number < $1.number }
-            for order in due { state.copies[order.number]?.isAsked = true }
-            return (due, lost)
-        }
-        for order in lost { self.leave(.copied(order.number, problem: "it doesn't answer")) }
-        guard !questions.isEmpty else { return }
-        for order in questions {
-            let question = NodeQuestion.copy(order, job: self.id, epoch: epoch)
-            self.node.post { node in
-                node.ask(question.bytes, of: order.node, .jobs, milliseconds: Self.questionMilliseconds) { result in
-                    self.note(result, of: order)
-                }
-            }
-        }
-    }
-
-    private func note(_ result: Result<[UInt8], ClusterError>, of order: StreamSupervisor.CopyOrder) {
-        let reply = (try? result.get()).flatMap { try? NodeReply($0) }
-        let outcome = self.state.withLock { state -> StreamSupervisor.Input? in
-            guard state.copies[order.number] != nil else { return nil }
-            state.copies[order.number]?.isAsked = false
-            switch reply {
-            case .done:
-                state.copies[order.number] = nil
-                return .copied(order.number, problem: nil)
-            case .problem(let text):
-                state.copies[order.number] = nil
-                return .copied(order.number, problem: text)
-            case nil: return nil
-            default:
-                state.copies[order.number]?.answeredAt = self.clock.now
-                return nil
-            }
-        }
-        if let outcome { self.leave(outcome) }
     }
 }

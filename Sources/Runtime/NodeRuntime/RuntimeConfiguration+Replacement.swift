@@ -1,0 +1,80 @@
+internal import ConnectorKit
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobPlan
+package import JobsCore
+package import ProgramRuntime
+
+extension RuntimeConfiguration {
+    /// The shape of the state of each operator, by stream.
+    private typealias StateShapes = [String: [String: String]]
+
+    private struct UnsetParameter: Error { let message: String }
+
+    /// Returns why a program cannot continue from the checkpoints of a job, if that is known without running it.
+    ///
+    /// It evaluates the definitions of both programs for as long as `isWanted` returns true.
+    package func objection(
+        toReplacing job: JobCatalog.Job,
+        with submission: JobSubmission,
+        isWanted: @escaping @Sendable () -> Bool
+    ) -> String? {
+        guard let old = self.checked(job.program), let new = self.checked(submission) else { return nil }
+        let streams = old.streamNames.filter { name in
+            job.checkpoints.isEmpty || job.checkpoints.contains { $0.stream == name }
+        }
+        if let lost = streams.first(where: { !new.streamNames.contains($0) }) {
+            return "the new program has no stream \(lost), whose state and input positions would be lost"
+        }
+        let after: StateShapes
+        do { after = try self.shapes(of: new, submission, isWanted) } catch { return error.message }
+        let before = (try? self.shapes(of: old, job.program, isWanted)) ?? [:]
+        for name in streams {
+            guard let was = before[name], let now = after[name] else { continue }
+            let changes = was.filter { now[$0.key] != $0.value }.sorted { $0.key < $1.key }
+                .map { "\($0.key) was (\($0.value)) and is (\(now[$0.key] ?? "removed"))" }
+            if !changes.isEmpty {
+                return "the state of \(name) is incompatible with the new program: \(changes.joined(separator: "; "))"
+            }
+        }
+        return nil
+    }
+
+    private func checked(_ submission: JobSubmission) -> Program? {
+        Frontend.check(SourceFile(name: submission.name, bytes: submission.source), connectors: self.checking).program
+    }
+
+    /// The result lacks the streams whose definitions depend on what the program does when it runs.
+    private func shapes(
+        of program: Program,
+        _ submission: JobSubmission,
+        _ isWanted: @escaping @Sendable () -> Bool
+    ) throws(UnsetParameter) -> StateShapes {
+        var options = RunOptions()
+        options.parameters = submission.runParameters
+        options.isWanted = isWanted
+        let connectors = self.connectors(options.parameters)
+        let plans = LocalProgram(program, connectors: connectors, options: options, observer: ProgramReport()).plans()
+        if case .failure(.refused(let diagnostics)) = plans,
+            let unset = diagnostics.first(where: { $0.code == EvaluationError.Code.unsetParameter(name: "").name })
+        {
+            throw UnsetParameter(message: unset.message)
+        }
+        var limits = MachineLimits()
+        limits.timeZones = ProgramTimeZones.load(for: program, parameters: options.parameters)
+        var shapes: StateShapes = [:]
+        for case .stream(let plan) in (try? plans.get()) ?? [] {
+            // Shapes depend on neither parallelism nor memory.
+            let stream = try? CompiledStream(
+                plan,
+                parallelism: 1,
+                memoryBytes: 0,
+                outOfOrdernessBound: 0,
+                limits: limits
+            )
+            shapes[plan.definition.name] = stream?.operatorShapes
+        }
+        return shapes
+    }
+}

@@ -1,0 +1,74 @@
+internal import ClusterService
+internal import Environment
+internal import JobsCore
+internal import Platform
+internal import Synchronization
+
+/// The open requests of one run for nodes to copy its checkpoints.
+///
+/// Isolation: any thread.
+final class CheckpointCopies: Sendable {
+    private struct OpenCopy {
+        let order: StreamSupervisor.CopyOrder
+        var isAsked = false
+        var answeredAt: Duration
+    }
+
+    /// Receives the number of an order, and its problem if it has failed.
+    typealias Completion = @Sendable (_ order: UInt64, _ problem: String?) -> Void
+
+    private let node: ClusterNode
+    private let job: UInt64
+    private let clock = SystemMonotonicClock()
+    private let copies = Mutex<[UInt64: OpenCopy]>([:])
+
+    /// A copy fails if its node does not answer for this long.
+    private static let silenceLimit = Duration.seconds(10)
+
+    /// The timeout of one request; a copy that takes longer is polled.
+    private static let questionMilliseconds: Int64 = 1_000
+
+    init(node: ClusterNode, job: UInt64) {
+        self.node = node
+        self.job = job
+    }
+
+    func add(_ order: StreamSupervisor.CopyOrder) {
+        self.copies.withLock { $0[order.number] = OpenCopy(order: order, answeredAt: self.clock.now) }
+    }
+
+    /// Asks every node that has an open order for its progress.
+    func poll(epoch: UInt64, _ complete: @escaping Completion) {
+        let now = self.clock.now
+        let (questions, lost) = self.copies.withLock { copies in
+            let lost = copies.values.filter { now - $0.answeredAt >= Self.silenceLimit }.map(\.order)
+            for order in lost { copies[order.number] = nil }
+            let due = copies.values.filter { !$0.isAsked }.map(\.order).sorted { $0.number < $1.number }
+            for order in due { copies[order.number]?.isAsked = true }
+            return (due, lost)
+        }
+        for order in lost { complete(order.number, "it doesn't answer") }
+        for order in questions {
+            let question = NodeQuestion.copy(order, job: self.job, epoch: epoch)
+            self.node.post { node in
+                node.ask(question.bytes, of: order.node, .jobs, milliseconds: Self.questionMilliseconds) { result in
+                    self.note((try? result.get()).flatMap { try? NodeReply($0) }, of: order.number, complete)
+                }
+            }
+        }
+    }
+
+    private func note(_ reply: NodeReply?, of order: UInt64, _ complete: Completion) {
+        let isComplete = self.copies.withLock { copies in
+            switch reply {
+            case .done, .problem: return copies.removeValue(forKey: order) != nil
+            case nil: break
+            default: copies[order]?.answeredAt = self.clock.now
+            }
+            copies[order]?.isAsked = false
+            return false
+        }
+        guard isComplete else { return }
+        if case .problem(let text) = reply { complete(order, text) } else { complete(order, nil) }
+    }
+}
