@@ -1,0 +1,48 @@
+import APIClient
+import Environment
+import JobExecution
+import Platform
+
+/// Waits until a job has taken over the streams of the job that it replaces, or has failed to.
+struct HandoverWait {
+    let id: String
+    let predecessor: String
+    let options: ServerOptions
+    let console: Console
+
+    /// Longer than a stream may take to stop and another one to start.
+    private static let timeout = Duration.seconds(300)
+    private static let pollMilliseconds: Int64 = 200
+
+    func run() -> CommandStatus {
+        let (clock, pause) = (SystemMonotonicClock(), Wakeup())
+        let end = clock.now + Self.timeout
+        while clock.now < end {
+            do {
+                let (job, _) = try self.options.answer(.get, "/v1/jobs/\(self.id)", as: JobDocument.self)
+                if job.replacing == nil { return self.conclude(job) }
+            } catch {
+                guard error.isPassing else {
+                    self.console.note("error: \(error.message)")
+                    return error.status
+                }
+            }
+            pause.wait(milliseconds: Self.pollMilliseconds)
+        }
+        self.console.note(
+            "error: \(self.id) has not replaced \(self.predecessor) yet; 'weir job \(self.id)' shows why, and "
+                + "'weir cancel \(self.id)' resumes \(self.predecessor)"
+        )
+        return .undecided
+    }
+
+    private func conclude(_ job: JobDocument) -> CommandStatus {
+        // A rollback removes the checkpoints of the new job. One that has some has started, and was stopped later.
+        let isRolledBack = job.hasEnded && job.state != .finished && job.checkpoints == nil
+        guard isRolledBack || job.state == .failed else { return .done }
+        let outcome = isRolledBack ? "did not start, so \(self.predecessor) resumes" : "has failed after its start"
+        self.console.note("error: \(self.id) \(outcome)")
+        self.console.note(job.text)
+        return .failed
+    }
+}

@@ -1,0 +1,177 @@
+import ClusterCore
+import ClusterService
+import CoreTypes
+import HTTPTypes
+internal import JobManagement
+import JobsCore
+
+/// How a submission relates to the other jobs of the same program.
+struct JobDeployment {
+    /// Set if the submission must be refused when a job of the same name is newer than this.
+    var newestJob: UInt64?
+    var predecessor: UInt64 = 0
+
+    /// The savepoint of a predecessor that may stop before its first checkpoint.
+    var savepoint: String?
+    var remarks: [String] = []
+}
+
+extension JobRoutes {
+    /// The oldest open jobs of one name that are compiled to see what they define.
+    private static let namesakesLimit = 64
+
+    /// Decides which job a program replaces.
+    ///
+    /// - Throws: It conflicts with a job that runs, or cannot continue from that job's state.
+    func deployment(of program: JobSubmission, _ review: ProgramReview) async throws -> JobDeployment {
+        let deployment = JobDeployment(predecessor: program.predecessor)
+        guard program.job.isEmpty, review.definesStream || review.definesActors || program.replacesRunning else {
+            return deployment
+        }
+        let jobs = try await self.jobs.all()
+        guard program.key == nil || !jobs.contains(where: { $0.program.key == program.key }) else { return deployment }
+        if review.definesStream, review.usesNodeServices {
+            try await self.checkIsUpgraded(to: "run streams together with actors or data")
+        }
+        let namesakes = jobs.filter { $0.program.programName == program.programName && !$0.program.showsValues }
+        guard program.replacesRunning else { return try await self.addition(of: program, review, to: namesakes) }
+        let named = jobs.first { $0.id == program.predecessor }
+        guard named?.state.isTerminal != true else { return deployment }
+        let open = try await self.deployed(among: named.map { [$0] } ?? namesakes)
+        guard review.definesStream || open.contains(where: \.review.definesStream) else { return deployment }
+        var replacement = JobDeployment(newestJob: jobs.last?.id ?? 0)
+        if let old = try Self.choose(among: open.map(\.job), for: program, in: jobs) {
+            try await self.checkCanReplace(old, with: program)
+            replacement.predecessor = old.id
+            if old.checkpoints.isEmpty { replacement.savepoint = old.program.savepoint }
+        } else if let old = Self.interrupted(among: namesakes, in: jobs), program.savepoint.isEmpty,
+            !program.settings.overwritesOutput
+        {
+            let name = JobName.text(of: old.id)
+            let advice = "submit it without --replace to start from the beginning"
+            if let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
+            {
+                throw Problem(.conflict, "can't continue from \(name): \(objection); \(advice)")
+            }
+            replacement.predecessor = try await self.predecessor(name, of: program.key)
+            replacement.remarks = ["\(name) has ended, and the program continues from its checkpoints; \(advice)"]
+        }
+        if await !self.jobs.supportsHandover { replacement.newestJob = nil }
+        return replacement
+    }
+
+    /// A submission without `--replace` may add a second copy of a stream, but not of actors.
+    private func addition(
+        of program: JobSubmission,
+        _ review: ProgramReview,
+        to namesakes: [JobCatalog.Job]
+    ) async throws -> JobDeployment {
+        let running = namesakes.filter { !$0.state.isTerminal && !$0.isCancelRequested }
+        if review.definesActors, let old = try await self.deployed(among: running).last(where: \.review.definesActors) {
+            throw Problem(
+                .conflict,
+                "\(JobName.text(of: old.job.id)) runs actors of a program called \(program.programName): submit this one "
+                    + "with --replace to continue with their states and messages, or give it another name"
+            )
+        }
+        let copy = running.first { !$0.checkpoints.isEmpty && $0.program.hasParameters(of: program) }
+        let remark = copy.map {
+            "\(JobName.text(of: $0.id)) runs a program with the same name and parameters, so both may write the same "
+                + "output; --replace hands its streams over instead"
+        }
+        return JobDeployment(predecessor: program.predecessor, remarks: remark.map { [$0] } ?? [])
+    }
+
+    /// The open jobs that run the streams or the actors of a whole program, with their source.
+    private func deployed(among jobs: [JobCatalog.Job]) async throws -> [(job: JobCatalog.Job, review: ProgramReview)] {
+        var found: [(job: JobCatalog.Job, review: ProgramReview)] = []
+        for listed in jobs.filter({ !$0.state.isTerminal }).prefix(Self.namesakesLimit) {
+            let job = try await self.job(listed.id)
+            let review = try await self.reviews.check(job.program)
+            if review.definesActors || review.definesStream { found.append((job, review)) }
+        }
+        return found
+    }
+
+    private static func choose(
+        among open: [JobCatalog.Job],
+        for program: JobSubmission,
+        in jobs: [JobCatalog.Job]
+    ) throws -> JobCatalog.Job? {
+        let alike = open.filter { $0.program.hasParameters(of: program) }
+        let candidates = alike.isEmpty ? open : alike
+        for job in candidates { try Self.checkHasNoHandover(job.id, in: jobs) }
+        guard candidates.count > 1 else { return candidates.first }
+        let names = candidates.map { JobName.text(of: $0.id) }
+        throw Problem(
+            .conflict,
+            "can't tell which job to replace: \(names.joined(separator: ", ")) run \(program.programName); name one, "
+                + "as in --replace --from \(names[0])"
+        )
+    }
+
+    /// The newest job of a program, if it was cancelled or has failed and no other job has continued from it.
+    private static func interrupted(among namesakes: [JobCatalog.Job], in jobs: [JobCatalog.Job]) -> JobCatalog.Job? {
+        guard let last = namesakes.last(where: { $0.program.job.isEmpty && !$0.checkpoints.isEmpty }),
+            last.state != .finished
+        else { return nil }
+        let isOutdated = jobs.contains {
+            $0.program.predecessor == last.id && $0.state.isTerminal && !$0.checkpoints.isEmpty
+        }
+        return isOutdated ? nil : last
+    }
+
+    /// - Throws: The job is replacing another one, or is being replaced.
+    static func checkHasNoHandover(_ id: UInt64, in jobs: [JobCatalog.Job]) throws {
+        guard let new = jobs.first(where: { $0.handover != nil && ($0.id == id || $0.program.predecessor == id) })
+        else { return }
+        throw Problem(
+            .conflict,
+            "\(JobName.text(of: new.id)) is replacing \(JobName.text(of: new.program.predecessor)); try again when "
+                + "it has started"
+        )
+    }
+
+    private func checkCanReplace(_ old: JobCatalog.Job, with program: JobSubmission) async throws {
+        let name = JobName.text(of: old.id)
+        try await self.checkIsUpgraded(to: "replace \(name) while it runs")
+        var objection: String?
+        if !program.savepoint.isEmpty {
+            objection = "a replacement continues from the job's last checkpoint, not from a savepoint"
+        } else if await self.node.workerNodes.with(program.labels).isEmpty {
+            objection = "no node has the labels \(program.labels)"
+        } else {
+            objection = try await self.reviews.objection(toReplacing: old, with: program)
+        }
+        guard let objection else { return }
+        throw Problem(
+            .conflict,
+            "can't replace \(name): \(objection); \(name) keeps running: correct that, or cancel it and submit the "
+                + "program without --replace"
+        )
+    }
+
+    private func checkIsUpgraded(to purpose: String) async throws {
+        guard await !self.jobs.supportsHandover else { return }
+        throw Problem(.conflict, "can't \(purpose): some nodes run an older version of Weir; upgrade them first")
+    }
+
+    /// The error for a submission that the catalog has refused.
+    func refusal(of program: JobSubmission, newestJob: UInt64?) async throws -> Problem {
+        guard newestJob != nil, try await self.jobs.all().count(where: { !$0.state.isTerminal }) < JobCatalog.jobsLimit
+        else {
+            return Problem(.tooManyRequests, "can't take the job: \(JobCatalog.jobsLimit) run or wait; cancel some")
+        }
+        return Problem(
+            .conflict,
+            "can't replace \(program.programName): another request has changed its jobs meanwhile; see 'weir jobs', and "
+                + "try again"
+        )
+    }
+}
+
+extension JobSubmission {
+    fileprivate func hasParameters(of other: JobSubmission) -> Bool {
+        self.parameters.elementsEqual(other.parameters) { $0 == $1 }
+    }
+}
