@@ -50,6 +50,9 @@ package struct JobDocument: Codable, Sendable {
     /// Whether somebody has cancelled it, and it hasn't ended yet.
     package let isStopping: Bool?
 
+    /// The job that it is replacing, until its own streams run or it has ended.
+    package let replacing: String?
+
     /// Of a program that was just submitted: what nodes don't see of its input, a sentence each; nil where they see everything.
     package var remarks: [String]?
 
@@ -184,6 +187,7 @@ package struct JobDocument: Codable, Sendable {
         self.trace = job.program.trace?.trace.text
         self.submittedAt = job.program.submittedAt
         self.isStopping = job.isCancelRequested && !job.state.isTerminal
+        self.replacing = job.handover.map { _ in JobName.text(of: job.program.predecessor) }
     }
 }
 

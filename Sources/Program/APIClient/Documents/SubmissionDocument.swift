@@ -10,7 +10,7 @@ package struct SubmissionDocument: Codable, Sendable {
     package var parallelism: UInt32?
     package var overwrite: Bool?
 
-    /// Ends a job that runs the actors of a program with this name, and goes on with them.
+    /// Takes over the streams and actors of the job that runs a program with this name.
     package var replace: Bool?
 
     /// Labels of the nodes that it may run on, each `NAME=VALUE`.

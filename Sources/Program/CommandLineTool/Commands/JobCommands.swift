@@ -62,7 +62,7 @@ struct SubmitCommand: ToolCommand {
     @Flag(help: "Replace what the output directory holds.")
     var overwrite = false
 
-    @Flag(help: "End the job that runs the actors of a program with this name, and go on with them.")
+    @Flag(help: "Take over the streams and actors of the job that runs a program with this name.")
     var replace = false
 
     @Option(
@@ -176,7 +176,9 @@ struct SubmitCommand: ToolCommand {
             for remark in job.remarks ?? [] { console.note("warning: \(remark)") }
             guard self.wait else {
                 if !self.options.json { console.write(job.id) }
-                return .done
+                guard let old = job.replacing else { return .done }
+                console.flush()
+                return HandoverWait(id: job.id, predecessor: old, options: self.options, console: console).run()
             }
             console.note("\(job.id) is submitted; Ctrl-C ends the waiting, not the job")
             return JobWait(id: job.id, options: self.options, console: console).run(hasAnswered: true)

@@ -35,6 +35,7 @@ extension JobRoutes {
             throw Problem(.conflict, "can't rescale \(JobName.text(of: id)): it has no stream that could go on")
         }
         if !job.state.isTerminal {
+            try Self.checkHasNoHandover(id, in: try await self.jobs.all())
             try await self.jobs.cancel(id)
             job = try await self.job(id, waiting: Self.stopMilliseconds)
         }
@@ -48,7 +49,7 @@ extension JobRoutes {
         program.key = IdempotencyKey(bytes: Array("rescale \(id) to \(scale.parallelism)".utf8))
         program.payload = nil
         // One that was stopped before its first checkpoint begins anew.
-        let isBare = job.checkpoints.isEmpty && job.state != .finished
+        let isBare = job.checkpoints.isEmpty && job.state != .finished && job.program.predecessor == 0
         program.predecessor = isBare ? 0 : try await self.predecessor(JobName.text(of: id), of: program.key)
         if !isBare { program.savepoint = "" }
         program.settings.parallelism = scale.parallelism

@@ -49,6 +49,7 @@ struct JobRoutes {
     private struct Candidate {
         var program: JobSubmission
         let review: ProgramReview
+        var deployment = JobDeployment()
     }
 
     /// A program, its options and arguments, with what JSON adds to them.
@@ -116,11 +117,15 @@ struct JobRoutes {
 
     private func submit(_ request: Request, _ context: ControlContext, _ span: OpenSpan) async throws -> Response {
         let client = await context.presence()
-        let candidate = try await self.candidate(in: request) { try await self.reviews.evaluate($0, for: client) }
+        var candidate = try await self.candidate(in: request) { try await self.reviews.evaluate($0, for: client) }
         let nodes = await self.node.workerNodes.with(candidate.program.labels).map(\.id)
         let locality = await FileSurvey(self.node).locality(of: candidate.review, among: nodes)
+        candidate.deployment = try await self.deployment(of: candidate.program, candidate.review)
+        candidate.program.predecessor = candidate.deployment.predecessor
+        candidate.program.savepoint = candidate.deployment.savepoint ?? candidate.program.savepoint
         let job = try await self.submit(candidate, span, on: locality.seeingAny)
-        return Self.response(try Self.text(job, remarks: locality.remarks), status: .accepted, of: job)
+        let remarks = locality.remarks + candidate.deployment.remarks
+        return Self.response(try Self.text(job, remarks: remarks), status: .accepted, of: job)
     }
 
     /// Submits a program for its values, and waits for them; 202 where it takes longer.
@@ -195,16 +200,18 @@ struct JobRoutes {
         guard let number = JobName.number(of: name) else {
             throw Problem(.badRequest, "can't go on from '\(name)': name a job, like job-12, or an absolute path")
         }
-        let old = try await self.job(number).program
-        program.takeParameters(of: old)
-        let review = try await self.reviews.check(old)
-        guard review.keepsData, !review.definesStream else {
-            program.predecessor = try await self.predecessor(name, of: program.key)
-            return
-        }
+        let job = try await self.job(number)
+        program.takeParameters(of: job.program)
+        let review = try await self.reviews.check(job.program)
         // Actors are known by it, whatever the new file is called.
-        program.name = old.name
-        program.replacesRunning = true
+        if review.keepsData { program.name = job.program.name }
+        if review.keepsData, !review.definesStream {
+            program.replacesRunning = true
+        } else if review.definesStream, program.replacesRunning, !job.state.isTerminal {
+            program.predecessor = number
+        } else {
+            program.predecessor = try await self.predecessor(name, of: program.key)
+        }
     }
 
     /// What a request sets for its program.
@@ -240,7 +247,8 @@ struct JobRoutes {
         on places: [ReplicaID]? = nil
     ) async throws -> JobCatalog.Job {
         let program = candidate.program
-        let id = try await self.submit(program, span, isStream: candidate.review.definesStream, on: places)
+        let (isStream, newestJob) = (candidate.review.definesStream, candidate.deployment.newestJob)
+        let id = try await self.submit(program, span, isStream: isStream, on: places, newestJob: newestJob)
         let job = try await self.job(id)
         guard program.payload == nil || job.program.payload == program.payload else {
             throw Problem(
@@ -259,12 +267,13 @@ struct JobRoutes {
         _ program: JobSubmission,
         _ span: OpenSpan,
         isStream: Bool,
-        on places: [ReplicaID]? = nil
+        on places: [ReplicaID]? = nil,
+        newestJob: UInt64? = nil
     ) async throws -> UInt64 {
         var program = program
         program.trace = span.traceContext
-        guard let id = try await self.jobs.submit(program, isStream: isStream, on: places) else {
-            throw Problem(.tooManyRequests, "can't take the job: \(JobCatalog.jobsLimit) run or wait; cancel some")
+        guard let id = try await self.jobs.submit(program, isStream: isStream, on: places, newestJob: newestJob) else {
+            throw try await self.refusal(of: program, newestJob: newestJob)
         }
         span["weir.job"] = .text(JobName.text(of: id))
         return id
@@ -288,7 +297,7 @@ struct JobRoutes {
         guard job.state.isTerminal else {
             throw Problem(
                 .conflict,
-                "can't go on from \(text): it still runs; cancel it, which leaves a last checkpoint"
+                "can't go on from \(text): it still runs; add --replace, or cancel it, which leaves a last checkpoint"
             )
         }
         guard !job.checkpoints.isEmpty, job.state != .finished else {

@@ -45,6 +45,16 @@ final class ProgramReviews: Sendable {
         }
     }
 
+    /// Returns why a program cannot continue from the checkpoints of a job, if that is known without running it.
+    func objection(toReplacing job: JobCatalog.Job, with program: JobSubmission) async throws -> String? {
+        let runtime = self.runtime
+        return try await self.onThread {
+            let clock = SystemMonotonicClock()
+            let end = clock.now + Self.evaluationLimit
+            return runtime.objection(toReplacing: job, with: program) { clock.now < end }
+        }
+    }
+
     /// Does something with a program that may take long.
     func onThread<Result: Sendable>(_ work: @escaping @Sendable () throws -> Result) async throws -> Result {
         let hasRoom = self.openCount.withLock { count in
