@@ -117,6 +117,7 @@ verify: verify-common verify-part-$(PART) ## What CI checks: all tests, and one 
 	@echo 'verify: passed, with part $(PART) of the long checks'
 
 verify-full: verify-common $(PARTS:%=verify-part-%) ## All tests and all long checks
+	scripts/test-replacement $(WEIR)
 
 verify-common: lint layers test
 	scripts/test-jobs $(WEIR)
