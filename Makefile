@@ -129,6 +129,7 @@ verify: verify-common verify-part-$(PART) ## What CI checks: all tests, and one 
 
 verify-full: verify-common $(PARTS:%=verify-part-%) ## All tests and all long checks
 	scripts/chaos-store $(WEIR)
+	scripts/test-replacement $(WEIR)
 
 verify-common: lint layers test
 	scripts/test-jobs $(WEIR)
