@@ -137,6 +137,31 @@ import Testing
         #expect(try self.run(program).results == "none\nnew\nnone\n")
     }
 
+    @Test func `a simulation of a batch job compares the records that it would write to a map`() throws {
+        let program = """
+            (define-mapreduce ones :input (generate :records 300 :format 'json) :output (distributed-map "m")
+              :map (lambda (event) (emit (get event :id) (lookup (distributed-map "other") 1 10))))
+            """
+        try self.folder.write(program, to: "job.fl")
+
+        let outcome = try WeirProcess(["sim", "job.fl", "--runs", "3"], in: self.folder).wait()
+
+        #expect(outcome.code == 0, "\(outcome.results)")
+    }
+
+    @Test func `a stream resumes from the feed, the reader and the partial marker that a release has left`() throws {
+        let released = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
+        let archive = released.appending(path: "Released/store-connectors/data.tar.xz").path
+        try Process.run(URL(filePath: "/usr/bin/env"), arguments: ["tar", "xf", archive, "-C", self.folder.path])
+            .waitUntilExit()
+
+        _ = try self.output(String(decoding: try self.folder.read("copy.fl"), as: UTF8.self), Self.resuming)
+
+        let reader = "(define-stream-processor read :source (distributed-queue \"out\"))"
+        let numbers = try self.output(reader, Self.resuming).split(separator: "\n").compactMap { Int($0) }
+        #expect(numbers.sorted() == Array(0..<5_020))
+    }
+
     static let refusals: [(source: String, sink: String, message: String)] = [
         ("(distributed-map \"m\")", "(stdout)", "(changes MAP)"),
         ("(changes (distributed-queue \"q\"))", "(stdout)", "changes needs a distributed map"),

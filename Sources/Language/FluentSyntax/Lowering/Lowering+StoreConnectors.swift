@@ -54,6 +54,34 @@ extension Lowering {
         return true
     }
 
+    /// Turns a map that is written in a call of `lookup` into a constant, because a job's functions create no maps.
+    mutating func lookedUpMap(_ value: Expression) -> Expression {
+        self.checkIsStrong(self.connectorCalls.definition(of: value), "read with lookup", at: value.range)
+        guard case .connector(StoreConnector.map.rawValue, let arguments, let options) = value.kind else {
+            return value
+        }
+        let names = arguments.compactMap(\.constant)
+        let known = options.compactMap { option in
+            option.value.constant.map { ConnectorOption(name: option.name, value: $0) }
+        }
+        guard names.count == arguments.count, known.count == options.count else {
+            let help = "define the map at the top level, and give its name to lookup"
+            return self.fail(
+                "option-value",
+                "lookup can't compute its map for each record",
+                help: help,
+                at: value.range
+            )
+        }
+        let call = ConnectorCall(
+            name: StoreConnector.map.rawValue,
+            arguments: names,
+            options: known,
+            range: value.range
+        )
+        return Expression(.constant(.connector(call)), range: value.range)
+    }
+
     private mutating func checkIsStrong(_ map: Expression, _ use: String, at range: SourceRange) {
         guard case .connector(StoreConnector.map.rawValue, _, let options) = map.kind,
             options.contains(where: { $0.name == "consistency" && $0.value.constant?.optionText == "eventual" }),

@@ -23,7 +23,7 @@ package struct JobDefinition: Sendable {
     package let format: RecordFormat
 
     /// How pairs are written.
-    package let sinkFormat: RecordFormat
+    package private(set) var sinkFormat: RecordFormat
     package let onError: ErrorPolicy
 
     /// At least ``memoryMinimumBytes``; nil leaves it to whoever runs the job.
@@ -40,6 +40,13 @@ package struct JobDefinition: Sendable {
 
     package static let partitionLimit = 65_536
     package static let memoryMinimumBytes = MemorySize.jobMinimumBytes
+
+    /// The same job, which writes lines of JSON if its sink takes stored values, so that outputs can be compared.
+    package var writingLines: JobDefinition {
+        var definition = self
+        if case .stored = self.sinkFormat { definition.sinkFormat = .json }
+        return definition
+    }
 
     package init(
         name: String,

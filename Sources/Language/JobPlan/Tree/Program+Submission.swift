@@ -20,6 +20,7 @@ extension Program {
                 switch expression.kind {
                 case .builtin(let builtin, _): builtin.effects.contains(.persists)
                 case .connector(let name, _, _): DataForm(rawValue: name) != nil
+                case .constant(.connector(let call)): DataForm(rawValue: call.name) != nil
                 default: false
                 }
             }

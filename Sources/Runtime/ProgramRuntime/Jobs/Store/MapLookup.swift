@@ -25,6 +25,9 @@ final class MapFollower: Sendable {
         self.limitBytes = limitBytes
     }
 
+    // A simulation never closes its store.
+    deinit { self.close() }
+
     /// Returns the cache, and starts to follow the map on the first call.
     func open(in store: JobStore) throws(StoreFailure) -> FollowedMap {
         try self.map.withLock { known throws(StoreFailure) in

@@ -77,7 +77,12 @@ private final class StoreDelivery: PartialDelivery {
         let newest = max(marker.completed, marker.partial)
         if newest > checkpoint { return .markerAbove(newest) }
         if marker.completed == checkpoint { return .wasDelivered }
-        if marker.completed < recorded ?? 0 { return .markerMissing }
+        if let recorded, marker.completed < recorded {
+            let message =
+                "checkpoint \(recorded) was delivered to \(self.target.summary), but the store has no record of it: its "
+                + "data were replaced; --allow-duplicates continues without that output"
+            throw ConnectorError(.external, retry: .never, message)
+        }
         var (block, index): (OutputBlock?, Int) = (nil, 0)
         try self.target.writing { () throws(StoreFailure) in
             let routing = try self.target.routing()

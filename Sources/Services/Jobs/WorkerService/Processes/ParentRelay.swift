@@ -30,7 +30,7 @@ package struct ParentAddress: Hashable, Sendable {
 /// the same number. A worker's threads wait for their responses, which bounds the requests in flight.
 package final class ParentListener: Sendable {
     /// Is called on the transport's thread, and may respond later from any thread.
-    package typealias Handler = @Sendable (_ request: [UInt8], _ respond: @escaping @Sendable ([UInt8]) -> Void) -> Void
+    package typealias Serve = @Sendable (_ request: [UInt8], _ respond: @escaping @Sendable ([UInt8]) -> Void) -> Void
 
     package let address: ParentAddress
     private let transport: Transport
@@ -47,10 +47,10 @@ package final class ParentListener: Sendable {
         var isKnown = false
     }
 
-    package init(token: JobToken, handler: @escaping Handler) throws(EnvironmentError) {
+    package init(token: JobToken, serve: @escaping Serve) throws(EnvironmentError) {
         let transport = Transport()
         do throws(EnvironmentError) {
-            let port = try transport.listen(on: ParentAddress.host) { [gate] in Self.makeInput(token, gate, handler) }
+            let port = try transport.listen(on: ParentAddress.host) { [gate] in Self.makeInput(token, gate, serve) }
             self.address = ParentAddress(port: port, token: token)
         } catch {
             transport.close()
@@ -64,7 +64,7 @@ package final class ParentListener: Sendable {
         self.transport.close()
     }
 
-    private static func makeInput(_ token: JobToken, _ gate: Gate, _ handler: @escaping Handler) -> MessageAssembler {
+    private static func makeInput(_ token: JobToken, _ gate: Gate, _ serve: @escaping Serve) -> MessageAssembler {
         let connection = Connection()
         let take = { (message: [UInt8]) throws in
             guard connection.isKnown, let link = connection.link else {
@@ -73,7 +73,7 @@ package final class ParentListener: Sendable {
                 return
             }
             let (number, request) = try ParentLink.split(message)
-            handler(request) { response in
+            serve(request) { response in
                 gate.isOpen.withLock { if $0 { link.send(ParentLink.join(number, response)) } }
             }
         }
