@@ -61,7 +61,7 @@ extension Lowering {
         default: break
         }
         if !builtin.optionNames.isEmpty { return self.lowerCallWithOptions(builtin, items, range: range) }
-        let arguments =
+        var arguments =
             builtin.isOfTimes ? self.timeArguments(builtin, items) : items.dropFirst().map { self.lower($0) }
         if builtin == .emit, self.isStateful { return self.passing(arguments, range: range) }
         let signature = builtin.signature
@@ -74,6 +74,7 @@ extension Lowering {
                 at: range
             )
         }
+        if builtin == .lookup { arguments[0] = self.lookedUpMap(arguments[0]) }
         self.checkFunctionArgument(of: builtin, items)
         if builtin == .actorAddress { self.checkActor(arguments[0], hasKey: arguments.count > 1, for: builtin) }
         if builtin.isOfTimes { self.checkTimePattern(builtin, arguments) }

@@ -38,7 +38,7 @@ package struct JobSimulation {
     init(_ planned: PlannedJob, _ context: ProgramContext) throws(EvaluationError) {
         let limits = context.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
         self.name = planned.definition.name
-        self.job = try context.compile(planned, limits)
+        self.job = try context.compile(context.plan(planned.definition.writingLines), limits)
         var endpoints = try context.endpoints(of: planned.definition)
         endpoints.tables = try StreamAssembly(connectors: context.connectors).tables(of: self.job, processCount: 1)
         self.endpoints = endpoints

@@ -137,8 +137,8 @@ struct StreamDeliveries {
             throw ConnectorError(
                 .external,
                 retry: .never,
-                "checkpoint \(recorded) was delivered, and the output topic's marker of it is gone: brokers forget the offsets "
-                    + "of idle groups, or it is another cluster; --allow-duplicates goes on without it"
+                "checkpoint \(recorded) was delivered, and the sink's marker of it is gone: brokers forget the offsets "
+                    + "of idle groups, or it is another cluster or store; --allow-duplicates goes on without it"
             )
         }
     }
