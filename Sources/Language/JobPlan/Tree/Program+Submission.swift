@@ -25,6 +25,7 @@ extension Program {
                 switch expression.kind {
                 case .builtin(let builtin, _): builtin.effects.contains(.persists) && (includingServices || builtin.handler != .services)
                 case .connector(let name, _, _): DataForm(rawValue: name) != nil
+                case .constant(.connector(let call)): DataForm(rawValue: call.name) != nil
                 default: false
                 }
             }

@@ -39,7 +39,7 @@ package struct JobSimulation {
         var limits = context.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
         limits.jobData = JobDataAccess { .failure(EventualCalls.notSimulated) }
         self.name = planned.definition.name
-        self.job = try context.compile(planned, limits)
+        self.job = try context.compile(context.plan(planned.definition.writingLines), limits)
         var endpoints = try context.endpoints(of: planned.definition)
         endpoints.tables = try StreamAssembly(connectors: context.connectors).tables(of: self.job, processCount: 1)
         self.endpoints = endpoints
