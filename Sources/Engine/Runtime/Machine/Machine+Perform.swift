@@ -86,9 +86,10 @@ extension Machine where Host: ~Copyable {
         case .hostWithCallback: return try self.performInHost(builtin, try self.hold(arguments))
         // The entries of a distributed map are not in its value.
         case .hostForDistributedMap:
-            let form = arguments[0].dataForm
-            guard form == .map || form == .set else { return try self.workspace.perform(builtin, arguments) }
-            return try self.performInHost(builtin, arguments)
+            switch arguments[0].dataForm {
+            case .map, .set: return try self.performInHost(builtin, arguments)
+            default: return try self.workspace.perform(builtin, arguments)
+            }
         case .machine where builtin == .emit:
             do throws(EvaluationError) {
                 try self.host.emit(key: arguments[0], value: arguments[1])
