@@ -1,3 +1,4 @@
+internal import DataService
 internal import Engine
 internal import FluentSyntax
 
@@ -21,8 +22,23 @@ extension DataBuiltins {
             try EventualHandle(collection, in: try context.openEventual())
         }
         var calls = EventualCalls()
-        return try unsafe arguments.withUnsafeBufferPointer { arguments throws(EvaluationError) in
+        let value = try unsafe arguments.withUnsafeBufferPointer { arguments throws(EvaluationError) in
             try unsafe calls.perform(builtin, arguments, on: handle, at: range, in: &arena)
         }
+        if builtin.effects.contains(.writes) {
+            try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in try self.journalWrite() }
+        }
+        return value
+    }
+
+    /// Submits the journal entry of a write at once, without waiting for its commit.
+    ///
+    /// Other entries wait for the program's next transaction, and a restart before then would repeat the write.
+    private func journalWrite() throws(EvaluationError.Code) {
+        let notes = self.journal.notes(for: .nil)
+        guard !notes.isEmpty else { return }
+        self.journal.call = nil
+        let writer = try self.context.openData()
+        try writer.post([], noting: notes, isUrgent: true, by: self.context.calls(writer))
     }
 }
