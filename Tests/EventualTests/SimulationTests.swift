@@ -14,17 +14,20 @@ import Testing
     func `replicas converge to the writes that no other write has observed`(seed: UInt64) throws {
         var run = ModelRun(seed: seed, bug: nil)
 
-        #expect(try run.findViolation() == nil)
+        let violation = try run.findViolation()
+
+        #expect(violation == nil)
     }
 
     @Test(arguments: SimulatedCluster.PlantedBug.allCases)
-    func `random seeds find a planted bug`(bug: SimulatedCluster.PlantedBug) {
+    func `random seeds find a planted bug`(bug: SimulatedCluster.PlantedBug) throws {
         let seed = (0..<200 as Range<UInt64>).first { seed in
             var run = ModelRun(seed: seed, bug: bug)
             return (try? run.findViolation() == nil) != true
         }
 
-        #expect(seed != nil)
+        var intact = ModelRun(seed: try #require(seed), bug: nil)
+        #expect(try intact.findViolation() == nil)
     }
 }
 
@@ -162,15 +165,34 @@ private struct ModelRun {
         self.cluster.run(milliseconds: 2_500)
     }
 
+    private mutating func state(of key: Key) -> String {
+        let hashed = HashedKey(key.bytes)
+        let lines = self.cluster.numbers.map { node in
+            let index = self.cluster.open(key.collection, on: node)
+            let replica = self.cluster[node].replica
+            let (shard, isOwner) = (
+                replica.collections[index].shard(hashed.bucket), replica.isOwner(node, of: hashed.bucket, in: index)
+            )
+            return
+                "\nnode \(node), owner \(isOwner), handoff \(shard.handoff): \(shard.cells(of: hashed)) \(shard.context)"
+        }
+        return lines.joined()
+    }
+
     private mutating func check() throws {
         for key in self.keys {
-            if try self.cluster.readEverywhere(key.bytes, key.collection).count != 1 {
-                self.violation = "nodes disagree about \(key)"
+            var values: Set<EventualValue?> = []
+            for node in self.cluster.numbers {
+                // A node that does not own the key has its current cells only directly after a read.
+                values.insert(try self.cluster.read(key.bytes, key.collection, on: node))
+                let difference = self.bits(of: key, on: node) ^ (key.added & ~key.observed)
+                guard difference != 0 else { continue }
+                self.violation = "node \(node) differs in the writes \(difference) of \(key): \(self.state(of: key))"
             }
-            for node in self.cluster.numbers where self.bits(of: key, on: node) != key.added & ~key.observed {
-                self.violation = "node \(node) has \(self.bits(of: key, on: node)) for \(key)"
-            }
+            if values.count != 1 { self.violation = self.violation ?? "nodes read different values of \(key)" }
         }
+        // A read can make its node delete a count that has been reset, which starts another handoff.
+        self.cluster.run(milliseconds: 600)
         if self.cluster.nodes.values.contains(where: { $0.replica.handoffCount > 0 }) {
             self.violation = "a handoff has not ended"
         }

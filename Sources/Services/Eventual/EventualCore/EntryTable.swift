@@ -36,6 +36,7 @@ struct EntryTable: Sendable {
     private var slots: [Int32] = []
     private static let vacant: Int32 = -1
 
+    @inline(__always)
     func index(of key: HashedKey) -> Int? {
         guard !self.slots.isEmpty else { return nil }
         var slot = self.home(of: key)

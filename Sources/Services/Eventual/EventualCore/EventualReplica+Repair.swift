@@ -96,7 +96,10 @@ extension EventualReplica {
                 self.collections[collection].shards[position].handoff == handoff
             else { return }
             self.collections[collection].shards[position].handoff = 0
-        case .push(let delta): self.merge(delta, into: collection)
+        case .push(let delta):
+            // The context of a cache has gaps, so it would accept removed cells from the stale cache of another node.
+            let isHolder = self.isHolder(self.node, of: delta.bucket, in: collection)
+            self.merge(isHolder ? delta : delta.resets(of: self.writer), into: collection)
         case .fetch(let key, let known, let request):
             let delta = self.collections[collection].shard(key.bucket).delta(of: key, known: known)
             self.send(.fetched(delta, request: request), of: collection, to: node)

@@ -127,6 +127,7 @@ package struct EventualReplica: Sendable {
         return index
     }
 
+    @inline(__always)
     func isOwner(_ node: UInt32, of bucket: Int, in collection: Int) -> Bool {
         self.placement.isOwner(node, of: bucket, replication: self.collections[collection].declaration.replication)
     }
@@ -147,6 +148,7 @@ package struct EventualReplica: Sendable {
         return .some(self.value(of: key, in: collection, now: now))
     }
 
+    @inline(__always)
     func value(of key: HashedKey, in collection: Int, now: () -> Int64) -> EventualValue? {
         guard let position = self.collections[collection].position(of: key.bucket) else { return nil }
         return self.collections[collection].shards[position].cells(of: key).value(at: now)

@@ -30,12 +30,14 @@ struct Placement: Sendable {
     }
 
     /// Whether every replica stores every bucket; a replication factor of 0 means all nodes.
+    @inline(__always)
     func isFull(_ replication: Int) -> Bool { replication == 0 || replication >= self.members.replicas.count }
 
     func owners(of bucket: Int, replication: Int) -> ArraySlice<UInt32> {
         self.rankings[bucket].prefix(replication == 0 ? .max : replication)
     }
 
+    @inline(__always)
     func isOwner(_ node: UInt32, of bucket: Int, replication: Int) -> Bool {
         self.isFull(replication)
             ? self.members.replicas.contains(node) : self.owners(of: bucket, replication: replication).contains(node)

@@ -51,11 +51,13 @@ struct Shard: Sendable {
     /// The time between two scans of the shard that keeps the cost of scanning independent of its size.
     var scanMilliseconds: Int64 { 4 * Int64(self.table.entries.count) }
 
+    @inline(__always)
     func cells(of key: HashedKey) -> [Cell] { self.table.index(of: key).map { self.table.entries[$0].cells } ?? [] }
 
     // MARK: Local writes
 
     /// Adds to this node's count in place, which is possible until the cell is put into a delta.
+    @inline(__always)
     mutating func incrementInPlace(_ key: HashedKey, by amount: Int128, writer: UInt64) -> Bool {
         guard let index = self.table.index(of: key), let own = self.table.entries[index].cells.latestCount(of: writer),
             self.table.entries[index].cells[own].dot.sequence > self.published,

@@ -24,6 +24,12 @@ struct ShardDelta: Hashable, Sendable {
 
     var byteCount: Int { self.entries.reduce(0) { $0 + $1.byteCount } }
 
+    /// Returns only the resets of one writer's counts.
+    func resets(of writer: UInt64) -> ShardDelta {
+        let entries = self.entries.map { Entry(key: $0.key, cells: $0.cells.filter { $0.target?.writer == writer }) }
+        return ShardDelta(bucket: self.bucket, entries: entries.filter { !$0.cells.isEmpty })
+    }
+
     func highest(of writer: UInt64) -> UInt64 {
         self.dots.reduce(self.removed.highest(of: writer)) { $1.writer == writer ? max($0, $1.sequence) : $0 }
     }

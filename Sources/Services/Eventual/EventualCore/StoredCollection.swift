@@ -16,6 +16,7 @@ struct StoredCollection: Sendable {
 
     init(_ declaration: EventualCollection) { self.declaration = declaration }
 
+    @inline(__always)
     func position(of bucket: Int) -> Int? { self.positions[bucket] < 0 ? nil : Int(self.positions[bucket]) }
 
     mutating func makeShard(_ bucket: Int) -> Int {

@@ -120,7 +120,7 @@ extension LocalEventualStore {
                     return false
                 }
             }
-            Wakeup().wait(milliseconds: Self.retryMilliseconds)
+            self.wakeup.wait(milliseconds: Self.retryMilliseconds)
         }
     }
 

@@ -137,12 +137,13 @@ package final class LocalEventualStore: EventualStore {
     /// Takes a message of another node; one that this version can't read is dropped.
     package func receive(_ bytes: [UInt8], from node: UInt32) {
         guard let message = try? EventualMessage(bytes, now: self.now) else { return }
-        self.state.withLock { state in
-            guard state.failure == nil, state.inputBytes < Self.inputBytesLimit else { return }
+        let isTaken = self.state.withLock { state in
+            guard state.failure == nil, state.inputBytes < Self.inputBytesLimit else { return false }
             state.inputBytes += bytes.count
             state.inputs.append(.received(message, from: node))
+            return true
         }
-        self.wakeup.signal()
+        if isTaken { self.wakeup.signal() }
     }
 
     /// Whether this node has writes that no replica has acknowledged.
