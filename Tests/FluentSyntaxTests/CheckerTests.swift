@@ -118,9 +118,9 @@ import Testing
     }
 
     @Test(arguments: [
-        "(define cache (distributed-set \"a\"))", "(add! x y z)", "(with-circuit-breaker b (remote-call \"x\" args))",
+        "(with-circuit-breaker b (remote-call \"x\" args))",
         "(define-service s :port nothing)",
-        "(println (get-value q))", "(define-health-check s :interval nothing)",
+        "(define-health-check s :interval nothing)",
         "(http-sink \"http://x\")",
     ])
     func `a form of a later build is refused by name, once`(text: String) {
@@ -145,7 +145,7 @@ import Testing
     }
 
     @Test func `names in a refused form count as used`() {
-        #expect(Self.codes("(let ((a 1)) (add! cache a {:k a}))") == ["not-available"])
+        #expect(Self.codes("(let ((a 1)) (peek! cache a {:k a}))") == ["not-available"])
     }
 
     @Test func `a wrong argument count comes with how the call is written`() {

@@ -82,7 +82,7 @@ import Testing
         let run = ProgramRun(
             job,
             node: node,
-            runner: NodeProgramRunner(node: node, data: try LocalDataLog(), runtime: runtime),
+            runner: NodeProgramRunner(node: node, data: try LocalDataLog(), eventual: nil, runtime: runtime),
             workers: workers,
             traces: traces
         )
