@@ -2,6 +2,7 @@
 import collections
 import concurrent.futures
 import http.client
+import signal
 import socket
 import threading
 
@@ -169,6 +170,23 @@ class NodeLoss(harness.WithCluster):
         serving.eventually(lambda: self.evaluate('(count (keys (distributed-map "sent")))') == "150", "every item is consumed")
         self.nodes[2].start()
         self.addresses("backend")
+
+
+class Minority(harness.WithCluster):
+    def test_a_node_without_a_majority_serves_eventual_data_and_refuses_strong_data(self):
+        self.submit("votes.fl", """(define votes (distributed-counter "votes")) (define exact (distributed-map "exact" :timeout 300))
+            (define-service poll :port 0 :endpoints [(POST "/" (lambda (_) (increment! votes) (get-value votes)))
+                                                     (GET "/" (lambda (_) (get-value votes)))
+                                                     (GET "/strong" (lambda (_) (get exact "k" 0)))])""")
+        first, *_ = self.addresses("poll")
+        for node in self.nodes[1:]:
+            node.signal(signal.SIGSTOP)
+        serving.eventually(lambda: serving.request(self.nodes[0].http, "GET", "/readyz").status == 503, "node 1 has no leader")
+        self.assertEqual([serving.request(first, "POST", "/").json for _ in range(3)], [1, 2, 3])
+        self.assertGreaterEqual(serving.request(first, "GET", "/strong").status, 500)
+        for node in self.nodes[1:]:
+            node.signal(signal.SIGCONT)
+        serving.eventually(lambda: all(serving.request(a, "GET", "/").json == 3 for a in self.addresses("poll")), "all nodes converge")
 
 
 def is_closed(address):

@@ -97,12 +97,14 @@ class Blocks:
         serving.eventually(has_result, "the window's result is in the topic", 60)
 
     def fill(self, topic, events):
-        """Starts a broker with one topic; the events lie within one minute."""
+        """Starts a broker with one topic. The events have the same time, and one more, an hour later, closes their windows."""
         address = self.enterContext(broker.Broker(self.enterContext(tempfile.TemporaryDirectory()))).address
         broker.create_topic(address, topic, 1)
-        # kcat stamps messages with the present time.
-        time.sleep(2 if time.time() % 30 > 28 else 0)
-        subprocess.run(["kcat", "-b", address, "-P", "-t", topic], input="\n".join(map(json.dumps, events)), text=True, check=True)
+        start = int(time.time() - 7200) * 1000
+        timed = [event | {"at": start} for event in events] + [events[-1] | {"at": start + 3_600_000, "user-id": "last"}]
+        path = self.write(f"{topic}.jsonl", "".join(json.dumps(event) + "\n" for event in timed))
+        self.printed(f"""(define-stream-processor fill :source (distributed-files "{path}" :format 'json) :time :at
+            :sink (kafka-topic "{topic}") (map (lambda (event) event)))""", "-D", f"kafka.brokers={address}")
         return address
 
     def stream_options(self, address):

@@ -116,8 +116,6 @@ extension Lowering {
             return nil
         }
         guard self.canBind(name, at: node.range) else { return nil }
-        // Released programs may define the names of counters and sets, and must not get a new warning.
-        if let form = Builtin(name: name)?.dataForm, form == .counter || form == .set { return name }
         // Programs without actors may call what they like `stop` or `self`.
         if let builtin = Builtin(name: name), !builtin.isAddedAfterRelease,
             builtin.handler != .actors || !self.globals.actors.isEmpty

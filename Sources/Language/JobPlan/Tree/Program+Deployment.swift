@@ -6,8 +6,7 @@ extension Program {
 
     /// Whether it needs a service that nodes have and worker processes lack, such as actors or the store.
     package var usesNodeServices: Bool {
-        guard !self.joinsCluster else { return false }
-        return self.keepsData
+        self.keepsData
             || self.calls { builtin in
                 switch builtin.handler {
                 case .pure, .machine, .mapLookup, .output, .environment, .operator, .jobs: false

@@ -18,7 +18,7 @@ extension ProgramContext {
     private func groups(at range: SourceRange) throws(EvaluationError) -> any GroupAccess {
         if let access = self.membership.access { return access }
         guard self.isClusterOfOne else {
-            let message = "a submitted program with streams can't use cluster: and raft: forms; submit two programs"
+            let message = "a worker process can't use cluster: and raft: forms; run the same weir on all nodes"
             throw EvaluationError(.host(message: message), at: range)
         }
         let directory = self.options.streaming.stateDirectory.map { "\($0)/.raft" }

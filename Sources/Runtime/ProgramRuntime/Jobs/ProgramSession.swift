@@ -130,7 +130,7 @@ package final class ProgramSession: Sendable {
         var options = RunOptions()
         options.parameters = description.parameters
         options.actors = .nowhere(
-            "a program with streams has no actors or exact data on a cluster: submit two programs"
+            "a worker process can't use actors or data outside of jobs; run the same weir on all nodes"
         )
         options.eventual = RemoteEventualStore.ofParent
         options.only = SubmittedJob(description.job, optionValues: description.optionValues)
