@@ -313,7 +313,8 @@ let programs: [Target] = [
             "CoreTypes", "ClusterCore", "JobsCore", "RaftKV", "ClusterService", "Environment", "Platform",
             "ProgramRuntime", "NodeRuntime", "JobExecution", "JobManagement", "Credentials", "SecureChannels",
             "Telemetry", "WireFormat", "Engine", "FluentSyntax", "ActorsCore", "ActorService", "DataCore",
-            "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird, hummingbirdCore,
+            "DataService", "ServingCore", "ServingService", "EventualService", "APIClient", "WebAssets", hummingbird,
+            hummingbirdCore,
             httpTypes, logging, http1,
         ] + nio
     ),
@@ -504,7 +505,7 @@ let testTargets: [Target] = [
         "ControlAPITests",
         [
             "ControlAPI", "ClusterService", "ConnectorCatalog", "CoreTypes", "JobManagement", "Platform",
-            "ProgramRuntime", "ClusterCore", "RaftKV", httpTypes, http1, "APIClient", "NodeRuntime",
+            "ProgramRuntime", "ClusterCore", "RaftKV", httpTypes, http1, "APIClient", "NodeRuntime", "ServingService",
             .product(name: "NIOEmbedded", package: "swift-nio"),
         ] + nio
     ),

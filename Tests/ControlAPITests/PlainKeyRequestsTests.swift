@@ -5,6 +5,7 @@ import NIOCore
 import NIOEmbedded
 import NIOHTTP1
 import Synchronization
+import ServingService
 import Testing
 
 @testable import ControlAPI

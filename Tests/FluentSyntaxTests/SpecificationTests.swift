@@ -13,13 +13,14 @@ import Testing
     }
 
     @Test(arguments: Fixtures.names)
-    func `checking a block refuses only what isn't available, and what it leaves to the program`(name: String) throws {
+    func `checking a block reports only the names that it leaves to the program`(name: String) throws {
         let source = try Fixtures.read(name)
 
         let checked = Frontend.check(source)
 
-        let left = ["account1", "account2", "payload"].map { "unknown name \($0)" }
-        let other = checked.diagnostics.filter { $0.code != "not-available" && !left.contains($0.message) }
+        let left = "account1 account2 payload db:ping db:queue-size args get-user create-user auth-middleware order"
+            .split(separator: " ").map { "unknown name \($0)" }
+        let other = checked.diagnostics.filter { !left.contains($0.message) }
         #expect(other == [], "\(DiagnosticRenderer(source: source).text(other))")
     }
 

@@ -82,7 +82,13 @@ import Testing
         let run = ProgramRun(
             job,
             node: node,
-            runner: NodeProgramRunner(node: node, data: try LocalDataLog(), eventual: nil, runtime: runtime),
+            runner: NodeProgramRunner(
+                node: node,
+                data: try LocalDataLog(),
+                eventual: nil,
+                runtime: runtime,
+                serving: nil
+            ),
             workers: workers,
             traces: traces
         )

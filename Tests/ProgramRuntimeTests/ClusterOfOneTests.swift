@@ -93,7 +93,7 @@ import Testing
         var options = RunOptions()
         options.actors = .nowhere("")
 
-        #expect(try Self.failure(of: program, options).contains("submit two programs"))
+        #expect(try Self.failure(of: program, options).contains("a worker process"))
     }
 }
 

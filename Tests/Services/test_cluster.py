@@ -85,7 +85,8 @@ class Cluster(harness.WithCluster):
         job, (front, *_) = self.start_both()
         for _ in range(3):
             serving.request(front, "GET", "/fail")
-        story = r"backend-breaker: circuit open since [\d:]+ UTC on node 1; the last 2 calls failed, .*backend/fail: uncaught throw: declined"
+        story = r"backend-breaker: circuit open since [\d:]+ UTC on node 1; the last 2 calls failed, "
+        story += ".*backend/fail: uncaught throw: declined"
         self.assertRegex(self.weir("why", job).stdout, story)
         self.assertRegex(self.weir("services").stdout, r"front +1 +job-\d+ +http://127.0.0.1:\d+ +healthy")
 
@@ -94,7 +95,7 @@ class Cluster(harness.WithCluster):
         trace = "0af7651916cd43dd8448eb211c80319c"
         serving.request(front, "GET", "/tally", headers={"traceparent": f"00-{trace}-b7ad6b7169203331-01"})
         names = ("front GET /tally", "backend tally", "tally add")
-        serving.eventually(lambda: all(name in self.weir("trace", trace, check=False).stdout for name in names), "the trace is complete", 10)
+        serving.eventually(lambda: all(name in self.weir("trace", trace, check=False).stdout for name in names), "the trace is whole", 10)
 
     def test_a_second_program_cannot_take_the_name_of_a_service(self):
         self.submit("backend.fl", BACKEND)

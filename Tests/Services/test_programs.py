@@ -81,8 +81,10 @@ class CircuitBreakers(harness.WithDirectory):
     def test_its_timeout_interrupts_a_call_and_an_await(self):
         lines = self.printed(PAYMENTS + """
             (define-circuit-breaker b :failure-threshold 2 :timeout 50)
-            (define-service front :operations {:go (lambda () (kind (lambda () (with-circuit-breaker b (await (? (actor silent) (ask)))))))})
-            (println (kind (lambda () (with-circuit-breaker b (remote-call "pay.api/hang")))) (remote-call "front/go") (circuit-state b))""")
+            (define-service front
+              :operations {:go (lambda () (kind (lambda () (with-circuit-breaker b (await (? (actor silent) (ask)))))))})
+            (println (kind (lambda () (with-circuit-breaker b (remote-call "pay.api/hang"))))
+                     (remote-call "front/go") (circuit-state b))""")
         self.assertEqual(lines, ["timeout timeout :open"])
 
     def test_a_handler_that_times_out_is_a_failure_of_its_breaker(self):

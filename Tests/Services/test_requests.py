@@ -113,7 +113,8 @@ class Requests(harness.WithDirectory):
         self.assertEqual(re.findall(rb"\r\n\r\n(\d+)", received), [b"5000050000", b"0", b"1"] * 200)
 
     def test_ambiguous_framing_is_refused_and_smuggles_nothing(self):
-        for framing in (b"Content-Length: 0\r\nContent-Length: 25", b"Content-Length: 4\r\nTransfer-Encoding: chunked", b"Content-Length: +1"):
+        for length in (b"0\r\nContent-Length: 25", b"4\r\nTransfer-Encoding: chunked", b"+1"):
+            framing = b"Content-Length: " + length
             self.assertEqual(self.statuses(b"POST /echo HTTP/1.1\r\n" + framing + b"\r\n\r\n0\r\n\r\nGET /text HTTP/1.1\r\n\r\n"), [400])
 
     def test_garbage_is_400_after_the_earlier_responses(self):
@@ -158,7 +159,7 @@ class Requests(harness.WithDirectory):
         response = self.ask("GET", "/divide?by=0")
         identifier = response.json["request_id"]
         self.assertEqual((response.status, response.json["error"], response.headers["X-Request-Id"]), (500, "internal error", identifier))
-        serving.eventually(lambda: re.search(rf"{identifier}\) failed at \S*web.fl:\d+:\d+: quot by zero", self.running.log), "it is logged")
+        serving.eventually(lambda: re.search(rf"{identifier}\) failed at \S*web.fl:\d+:\d+: quot by zero", self.running.log), "the log")
 
     def test_a_value_that_json_cannot_represent_is_500(self):
         self.assertEqual(self.ask("GET", "/function").status, 500)
@@ -228,7 +229,7 @@ class Requests(harness.WithDirectory):
 
     def test_static_files_are_served_with_their_types(self):
         responses = [self.ask("GET", path) for path in ("/app/", "/app/a%20b%25.css", "/app/sub/")]
-        self.assertEqual([(response.headers.get_content_type(), response.text.removeprefix("content of public/")) for response in responses],
+        self.assertEqual([(one.headers.get_content_type(), one.text.removeprefix("content of public/")) for one in responses],
                          [("text/html", "index.html"), ("text/css", "a b%.css"), ("text/html", "sub/index.html")])
 
     def test_a_large_file_arrives_whole(self):
@@ -241,7 +242,8 @@ class Requests(harness.WithDirectory):
         self.assertEqual(self.ask("GET", "/app/", headers={"If-None-Match": self.ask("GET", "/app/").headers["ETag"]}).status, 304)
 
     def test_static_never_leaves_its_directory(self):
-        paths = ["../secret.txt", "%2e%2e/secret.txt", "..%2fsecret.txt", "sub/../../secret.txt", "%252e%252e/secret.txt", "link.txt", ".env",
+        paths = ["../secret.txt", "%2e%2e/secret.txt", "..%2fsecret.txt", "sub/../../secret.txt", "%252e%252e/secret.txt", "link.txt",
+                 ".env",
                  "sibling/x.txt", "index.html%00.css", "pipe", f"/{self.directory}/secret.txt", "%ff"]
         self.assertEqual({path: self.ask("GET", f"/app/{path}").status for path in paths}, dict.fromkeys(paths, 404))
 
@@ -259,7 +261,8 @@ class Requests(harness.WithDirectory):
         self.assertEqual([self.guarded(*request).status for request in requests], [200] * 4)
 
     def test_operations_are_also_routes(self):
-        self.assertEqual([self.guarded("POST", "/operations/double", 21).json, self.guarded("POST", "/operations/add", [1, 2]).json], [42, 3])
+        self.assertEqual(self.guarded("POST", "/operations/double", 21).json, 42)
+        self.assertEqual(self.guarded("POST", "/operations/add", [1, 2]).json, 3)
 
     def test_a_preflight_is_answered_before_the_token_is_checked(self):
         headers = {"Origin": "https://a.example", "Access-Control-Request-Method": "PUT", "Access-Control-Request-Headers": "authorization"}
@@ -289,7 +292,8 @@ class Requests(harness.WithDirectory):
 
     def test_metrics_are_kept_by_route_and_not_by_path(self):
         self.ask("GET", "/sum/3")
-        self.assertRegex(self.ask("GET", "/metrics").text, r'weir_service_requests_total\{service="web",endpoint="GET /sum/:n",status="2xx"\} \d')
+        metrics = self.ask("GET", "/metrics").text
+        self.assertRegex(metrics, r'weir_service_requests_total\{service="web",endpoint="GET /sum/:n",status="2xx"\} \d')
 
     def test_a_trace_continues_in_the_response(self):
         trace = "4bf92f3577b34da6a3ce929d0e0e4736"
