@@ -165,6 +165,7 @@ verify-part-4: build test-broker
 	scripts/files-cluster $(WEIR)
 	scripts/trace-cluster $(WEIR)
 	@scripts/setup --browser && scripts/test-dashboard $(WEIR)
+	scripts/test-service-pages $(WEIR)
 	scripts/soak $(WEIR) --seconds 60
 
 verify-part-5:

@@ -5,6 +5,7 @@ import pathlib
 import subprocess
 
 import nodes as cluster
+import serving
 
 HOME = pathlib.Path(__file__).resolve().parent.parent / "Tests/Released"
 PROGRAMS = HOME / "programs"
@@ -21,6 +22,7 @@ MAPS = {"settings/limit": "5", "many/key-1": "value 1", "many/key-200": "value 2
 # Where a node tells what shop.fl has left.
 SHOP_PATHS = ["/v1/maps/stock", "/v1/queues/orders", "/v1/actors/cart/ann", "/v1/actors/cart/bob"]
 SHOP_RUN = ["run", "shop.fl", "-Dlater=1ms", "--state", "shop"]
+RAFT_RUN = ["run", "raft.fl", "--state", "raft"]
 
 LIMIT_SECONDS = 120
 
@@ -71,3 +73,14 @@ class Release:
         """What a node has of shop.fl, once its job has come to the end of the program."""
         cluster.wait_until(lambda: any(line.startswith("cart") for _, line in cluster.printed([node], job)), "the shop runs")
         return {path: json.loads(node.request("GET", path)[1]) for path in SHOP_PATHS}
+
+    def vote(self, node, name):
+        """Sends a vote to the service of services.fl, and returns its results once the stream has stored the vote."""
+        address = serving.address_of(serving.eventually(lambda: serving.instances(node.http, "ballot"), "the service runs")[0])
+        serving.request(address, "POST", f"/{name}")
+
+        def results():
+            found = serving.request(address, "GET", "/").json
+            return any(entry["key"] == name for entry in found["totals"]) and found
+
+        return serving.eventually(results, "the vote is stored")

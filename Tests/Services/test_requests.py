@@ -243,8 +243,7 @@ class Requests(harness.WithDirectory):
 
     def test_static_never_leaves_its_directory(self):
         paths = ["../secret.txt", "%2e%2e/secret.txt", "..%2fsecret.txt", "sub/../../secret.txt", "%252e%252e/secret.txt", "link.txt",
-                 ".env",
-                 "sibling/x.txt", "index.html%00.css", "pipe", f"/{self.directory}/secret.txt", "%ff"]
+                 ".env", "sibling/x.txt", "index.html%00.css", "pipe", f"/{self.directory}/secret.txt", "%ff"]
         self.assertEqual({path: self.ask("GET", f"/app/{path}").status for path in paths}, dict.fromkeys(paths, 404))
 
     # Middleware

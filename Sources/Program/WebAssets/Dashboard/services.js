@@ -13,6 +13,7 @@ const headings = (texts, numbers = []) => h("thead", {}, h("tr", {},
   texts.map((name) => h("th", { scope: "col" }, name)),
   numbers.map((name) => h("th", { scope: "col", class: "number" }, name))));
 
+const table = (...parts) => h("div", { class: "scroller" }, h("table", { class: "services" }, ...parts));
 const cells = (...values) => values.map((value) => h("td", { class: "number" }, value));
 const time = (milliseconds) => new Date(milliseconds).toLocaleTimeString();
 
@@ -52,9 +53,9 @@ function servicePanel(name, instances) {
       h("th", { scope: "row" }, h("code", {}, endpoint.name)), h("td", {}, `node ${node}`), metrics(endpoint))));
   return h("section", { key: `service ${name}`, class: "panel" },
     h("h2", {}, name, h("small", {}, `${program} · `, h("a", { href: `#/jobs/${encodeURIComponent(job)}` }, job))),
-    h("table", {}, headings(["Instance", "Health", "Address"], ["Per second", "In flight", ...METRICS]),
+    table(headings(["Instance", "Health", "Address"], ["Per second", "In flight", ...METRICS]),
       h("tbody", {}, instances.map(instanceRow))),
-    endpointRows.length ? h("table", {}, headings(["Endpoint", "Instance"], METRICS), h("tbody", {}, endpointRows)) : null);
+    endpointRows.length ? table(headings(["Endpoint", "Instance"], METRICS), h("tbody", {}, endpointRows)) : null);
 }
 
 function checksPanel(checks) {
@@ -63,7 +64,7 @@ function checksPanel(checks) {
     h("td", {}, failure === undefined ? badge("running", "passing") : badge("failed", "failing")),
     h("td", {}, `since ${time(since)}`, failure === undefined ? null : `: ${failure}`));
   return h("section", { key: "checks", class: "panel" }, h("h2", {}, "Health checks"),
-    h("table", {}, headings(["Name", "Node", "Result", "Details"]), h("tbody", {}, checks.map(row))));
+    table(headings(["Name", "Node", "Result", "Details"]), h("tbody", {}, checks.map(row))));
 }
 
 function breakersPanel(breakers) {
@@ -76,5 +77,5 @@ function breakersPanel(breakers) {
     h("th", { scope: "row" }, breaker.name), h("td", {}, `node ${breaker.node}`),
     h("td", {}, badge(BADGES[breaker.state], breaker.state)), h("td", {}, story(breaker)), cells(count(breaker.rejected)));
   return h("section", { key: "breakers", class: "panel" }, h("h2", {}, "Circuit breakers"),
-    h("table", {}, headings(["Name", "Node", "Circuit", "Details"], ["Rejected"]), h("tbody", {}, breakers.map(row))));
+    table(headings(["Name", "Node", "Circuit", "Details"], ["Rejected"]), h("tbody", {}, breakers.map(row))));
 }
