@@ -13,6 +13,7 @@ package struct EventualCalls: ~Copyable {
 
     private var buffer = ByteBuffer(capacity: 32)
     private var key: [UInt8] = []
+    private var copy = ByteBuffer(capacity: 32)
 
     package init() {}
 
@@ -42,6 +43,7 @@ package struct EventualCalls: ~Copyable {
         do throws(EvaluationError.Code) {
             switch (builtin, handle.kind) {
             case (.get, .map):
+                if let value = self.plainValue(of: arguments[1], handle, in: &arena) { return value }
                 try self.setKey(arguments[1], for: builtin)
                 return try self.read(handle)?.decoded(in: &arena) ?? (arguments.count > 2 ? arguments[2] : .nil)
             case (.counterValue, .counter):
@@ -66,6 +68,17 @@ package struct EventualCalls: ~Copyable {
         } catch {
             throw EvaluationError(error, at: range)
         }
+    }
+
+    /// The usual case of `get`; nil if the general path must decide.
+    @inline(__always)
+    private mutating func plainValue(of key: Value, _ handle: EventualHandle, in arena: inout Arena) -> Value? {
+        self.buffer.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
+        self.copy.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
+        guard self.deferred == nil, (try? ValueCodec.encodeKey(key, into: &self.buffer)) != nil,
+            handle.store.copyValue(of: self.buffer.bytes, in: handle.collection, to: &self.copy)
+        else { return nil }
+        return try? ValueCodec.decode(self.copy.bytes, in: &arena, text: .copied)
     }
 
     @inline(__always)

@@ -117,6 +117,11 @@ package protocol EventualStore: AnyObject, Sendable {
 
     /// If `mayWait` is false and the call would block, it throws `cancelled`.
     func read(_ key: [UInt8], in collection: Int, mayWait: Bool) throws(EvaluationError.Code) -> EventualValue?
+    /// Appends the encoded value of a key without an allocation, if this node stores one value for it that does not expire.
+    ///
+    /// - Returns: False in all other cases, which need ``read(_:in:mayWait:)``.
+    func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool
+
     func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code)
 
     /// Throws the error that a write would throw because the disk or the node is full.
@@ -133,6 +138,10 @@ package protocol EventualStore: AnyObject, Sendable {
 
     /// Blocks until all earlier writes are on the disk of the node.
     func flush() throws(EvaluationError.Code)
+}
+
+extension EventualStore {
+    package func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool { false }
 }
 
 /// A collection that a store has opened.

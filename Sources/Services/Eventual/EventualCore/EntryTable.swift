@@ -16,7 +16,16 @@ struct HashedKey: Hashable, Sendable {
         }
     }
 
-    var bucket: Int { Int(truncatingIfNeeded: self.hash >> 54) }
+    var bucket: Int { Self.bucket(of: self.hash) }
+
+    static func bucket(of hash: UInt64) -> Int { Int(truncatingIfNeeded: hash >> 54) }
+
+    @inline(__always)
+    func matches(_ key: Bytes) -> Bool {
+        unsafe self.bytes.withUnsafeBufferPointer { own in
+            unsafe own.baseAddress.map { Bytes.areEqual(unsafe Bytes(start: $0, count: own.count), key) } ?? false
+        }
+    }
 }
 
 /// A hash table with linear probing, whose order depends only on its history.
@@ -46,6 +55,26 @@ struct EntryTable: Sendable {
             slot = self.next(slot)
         }
         return nil
+    }
+
+    /// Appends the value of a key that has a single cell and no expiry; it retains no array.
+    @inline(__always)
+    func copyValue(of key: Bytes, hash: UInt64, to buffer: inout ByteBuffer) -> Bool {
+        let slots = self.slots.span
+        let entries = self.entries.span
+        guard !slots.isEmpty else { return false }
+        var slot = Int(truncatingIfNeeded: hash) & (slots.count - 1)
+        while slots[slot] != Self.vacant, entries[Int(slots[slot])].key.hash != hash {
+            slot = (slot + 1) & (slots.count - 1)
+        }
+        let index = Int(slots[slot])
+        guard index >= 0, entries[index].cells.count == 1, entries[index].key.matches(key),
+            case .value(let bytes, _, Cell.never) = entries[index].cells[0].content
+        else { return false }
+        unsafe bytes.withUnsafeBufferPointer { source in
+            if let start = source.baseAddress { buffer.append(unsafe Bytes(start: start, count: source.count)) }
+        }
+        return true
     }
 
     /// Adds an entry without cells for a key that the table does not have.

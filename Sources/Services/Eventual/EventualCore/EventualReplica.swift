@@ -148,6 +148,16 @@ package struct EventualReplica: Sendable {
         return .some(self.value(of: key, in: collection, now: now))
     }
 
+    /// See ``EventualStore/copyValue(of:in:to:)``.
+    package func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
+        let hash = ValueCodec.hash(key)
+        let bucket = HashedKey.bucket(of: hash)
+        guard self.isOwner(self.node, of: bucket, in: collection),
+            let position = self.collections[collection].position(of: bucket)
+        else { return false }
+        return self.collections[collection].shards[position].table.copyValue(of: key, hash: hash, to: &buffer)
+    }
+
     @inline(__always)
     func value(of key: HashedKey, in collection: Int, now: () -> Int64) -> EventualValue? {
         guard let position = self.collections[collection].position(of: key.bucket) else { return nil }

@@ -164,6 +164,10 @@ package final class LocalEventualStore: EventualStore {
         return try self.request(.read(key), in: collection).first?.value
     }
 
+    package func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
+        self.state.withLock { $0.replica.copyValue(of: key, in: collection, to: &buffer) }
+    }
+
     package func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code) {
         let (isApplied, wasDirty) = try self.state.withLock { state throws(EvaluationError.Code) in
             if let failure = state.failure { throw failure }
