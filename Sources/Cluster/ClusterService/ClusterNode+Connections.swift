@@ -7,6 +7,7 @@ import Glibc
 import GossipCore
 import NIOCore
 import NIOPosix
+import Platform
 import RaftCore
 import SecureChannels
 
@@ -236,6 +237,7 @@ final class InboundConnection: ChannelInboundHandler {
     /// What came together with something that was refused isn't looked at.
     private var isRefused = false
     private var address = "somebody"
+    private var busyWait = BusyWaitPolicy()
 
     init(node: ClusterNode, isSecure: Bool) {
         self.node = node
@@ -314,11 +316,28 @@ final class InboundConnection: ChannelInboundHandler {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        self.node.assumeIsolated { [peer = self.peer] node in
+        let expectsMessage = self.node.assumeIsolated { [peer = self.peer] node in
             // Part of a large message is a sign of life too, and heartbeats may be queued after it.
             if let peer { node.recentSenders.insert(peer) }
             node.flushLinks()
+            return exchange(&node.expectsNextMessage, with: false)
         }
+        guard expectsMessage, self.busyWait.shouldPoll(afterMessageAt: SystemMonotonicClock().nanoseconds) else {
+            return
+        }
+        // The response has been queued on the event loop, and is sent first.
+        context.eventLoop.assumeIsolated().execute { [channel = context.channel] in self.poll(channel) }
+    }
+
+    private func poll(_ channel: any Channel) {
+        guard channel.isActive else { return }
+        let hasMessage = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
+            of: NIOBSDSocket.Handle.self
+        ) {
+            SocketPolling.delayAcknowledgements(of: $0)
+            return SocketPolling.waitUntilReadable($0, nanoseconds: BusyWaitPolicy.limitNanoseconds)
+        }
+        self.busyWait.finishPoll(hasMessage: hasMessage == true)
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

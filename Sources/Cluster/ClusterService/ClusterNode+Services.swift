@@ -134,6 +134,8 @@ extension ClusterNode {
 
     private func deliver(_ message: [UInt8], from node: ReplicaID, to service: String) {
         // A node that is starting has no services yet, and another version may not know one.
-        self.receivers[service]?.received(message, from: node)
+        guard let receiver = self.receivers[service] else { return }
+        receiver.received(message, from: node)
+        self.expectsNextMessage = receiver.expectsNextMessage
     }
 }

@@ -58,6 +58,9 @@ package actor ClusterNode {
     /// The nodes from which bytes have arrived since the last tick of gossip.
     var recentSenders: Set<ReplicaID> = []
 
+    /// Whether the service that received the last message of the current read expects another one at once.
+    var expectsNextMessage = false
+
     /// Whether this node is a voter that does not hear a majority of the voters.
     var isInMinority = false
     var statusChangeCounts: [MemberRecord.Status: Int] = [:]

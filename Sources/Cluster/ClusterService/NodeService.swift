@@ -22,6 +22,9 @@ package protocol NodeService: AnyObject, Sendable {
     /// Another node's part of the service, or this one's, says something: see ``ClusterNode/tell(_:to:of:)``.
     func received(_ message: [UInt8], from node: ReplicaID)
 
+    /// Whether the message just received is likely to be followed at once by another, so that polling may be worthwhile.
+    var expectsNextMessage: Bool { get }
+
     /// Another node's part of the service, or this one's, asks something; `answer` may be called later, on any thread.
     func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void)
 
@@ -43,6 +46,7 @@ extension NodeService {
     package func received(_ message: [UInt8], from node: ReplicaID) {}
     package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {}
     package func ticked(_ node: isolated ClusterNode) {}
+    package var expectsNextMessage: Bool { false }
     package func count(into metrics: inout NodeMetrics) {}
     package func stop() {}
 }

@@ -38,6 +38,9 @@ final class CallDispatcher: Sendable {
 
     var announcements: [(node: UInt32, announcement: Announcement)] { self.state.withLock { $0.router.announcements } }
 
+    /// The calls from this node that have not completed.
+    var pendingCount: Int { self.state.withLock { $0.completions.count } }
+
     func serve(_ instances: [String: ServiceInstance]) { self.state.withLock { $0.instances = instances } }
 
     func start(_ call: RemoteCall, deadline: Int64, graceEnd: Int64, _ completion: @escaping Completion) {

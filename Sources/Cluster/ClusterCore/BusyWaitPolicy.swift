@@ -1,0 +1,33 @@
+/// Decides whether a node polls a connection for the next message instead of sleeping.
+///
+/// Waking a sleeping processor takes about as long as a whole call between two nodes of one machine or rack. Polling
+/// delays the node's other work and costs CPU time, so it continues only for as long as it succeeds.
+package struct BusyWaitPolicy: Sendable {
+    /// The longest time for which a connection is polled.
+    package static let limitNanoseconds: Int64 = 150_000
+
+    /// Polling starts only after two messages have arrived within this time.
+    private static let gapNanoseconds: Int64 = 400_000
+
+    /// After each failure, twice as many messages pass without polling, up to this number.
+    private static let pauseLimit = 1_024
+
+    private var lastArrival = Int64.min / 2
+    private var remainingPause = 0
+    private var nextPause = 1
+
+    package init() {}
+
+    /// Records the arrival of a message, and returns whether to poll for the next one.
+    package mutating func shouldPoll(afterMessageAt now: Int64) -> Bool {
+        guard now - exchange(&self.lastArrival, with: now) < Self.gapNanoseconds else { return false }
+        guard self.remainingPause > 0 else { return true }
+        self.remainingPause -= 1
+        return false
+    }
+
+    package mutating func finishPoll(hasMessage: Bool) {
+        if !hasMessage { self.remainingPause = self.nextPause }
+        self.nextPause = hasMessage ? max(self.nextPause - 1, 1) : min(2 * self.nextPause, Self.pauseLimit)
+    }
+}
