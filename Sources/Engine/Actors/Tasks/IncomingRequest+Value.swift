@@ -46,7 +46,8 @@ extension IncomingRequest {
             let (method, path) = (try arena.string(self.method), try arena.string(String(self.path)))
             let query =
                 self.query.isEmpty
-                ? Value(.map, of: try arena.elements(0)) : try Self.fields(Array(self.query.utf8), in: &arena)
+                ? Value(.map, of: try arena.elements(0))
+                : try Self.fields(Array(self.query.utf8), keepsAll: false, in: &arena)
             let body = self.body.isEmpty ? .nil : try self.bodyValue(type: headers.entry("content-type"), in: &arena)
             let client = try arena.string(self.client)
             return try arena.map([
@@ -83,25 +84,38 @@ extension IncomingRequest {
             return try arena.value(ofJSON: hasByteOrderMark ? Array(self.body.dropFirst(3)) : self.body)
         }
         return media == "application/x-www-form-urlencoded"
-            ? try Self.fields(self.body, in: &arena) : try arena.string(self.body)
+            ? try Self.fields(self.body, keepsAll: true, in: &arena) : try arena.string(self.body)
     }
 
-    /// Decodes `a=1&b=2`; the last of several fields with one name wins, and a stray `%` stays as it is.
-    private static func fields(_ text: [UInt8], in arena: inout Arena) throws(EvaluationError.Code) -> Value {
+    /// Decodes `a=1&b=2`; a stray `%` stays as it is.
+    ///
+    /// Several fields with one name become a list if `keepsAll` is set; otherwise the last one wins.
+    private static func fields(
+        _ text: [UInt8],
+        keepsAll: Bool,
+        in arena: inout Arena
+    ) throws(EvaluationError.Code) -> Value {
         let fields = text.split(separator: UInt8(ascii: "&"), maxSplits: Self.fieldLimit)
         guard fields.count <= Self.fieldLimit else {
             throw .host(message: "a query or form may have at most \(Self.fieldLimit) fields")
         }
         let pairs = try arena.elements(2 * fields.count)
         var places: [[UInt8]: Int] = [:]
+        var repeated: [Int: [Value]] = [:]
         for field in fields {
             let name = field.prefix { $0 != UInt8(ascii: "=") }
             let parts = [name, field.dropFirst(name.count + 1)].map {
                 PercentDecoding.decode($0, plusIsSpace: true) ?? Array($0)
             }
             let place = places[parts[0]] ?? places.count
-            places[parts[0]] = place
-            (pairs[2 * place], pairs[2 * place + 1]) = (try arena.string(parts[0]), try arena.string(parts[1]))
+            let value = try arena.string(parts[1])
+            if places.updateValue(place, forKey: parts[0]) != nil, keepsAll {
+                repeated[place, default: [pairs[2 * place + 1]]].append(value)
+            }
+            (pairs[2 * place], pairs[2 * place + 1]) = (try arena.string(parts[0]), value)
+        }
+        for place in 0..<places.count {
+            if let values = repeated[place] { pairs[2 * place + 1] = try arena.list(values) }
         }
         return Value(.map, of: pairs.slice(0, 2 * places.count))
     }

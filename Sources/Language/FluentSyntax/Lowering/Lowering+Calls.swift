@@ -61,6 +61,13 @@ extension Lowering {
         case .withCircuitBreaker: return self.lowerWithCircuitBreaker(items, range: range)
         case .consume: return self.lowerConsume(items, range: range)
         case .response where items.count == 2: return self.lowerResponseWithoutBody(items[1], range: range)
+        case .response, .httpPost:
+            // In `(response 302 :headers {…})`, the name of the option is not the body.
+            guard items.count.isMultiple(of: 2), items.count > 2, let name = items[2].keywordName,
+                builtin.optionNames.contains(name)
+            else { break }
+            let body = SyntaxNode(.nil, range: items[2].range)
+            return self.lowerCallWithOptions(builtin, items[..<2] + [body] + items[2...], range: range)
         case .getRoute, .postRoute, .putRoute, .patchRoute, .deleteRoute, .staticRoute:
             if items.count == 3 { return self.lowerRoute(builtin, path: items[1], target: items[2], range: range) }
         case _ where builtin.isMiddleware: return self.lowerMiddleware(builtin, items.dropFirst(), range: range)

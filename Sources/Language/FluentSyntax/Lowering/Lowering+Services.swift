@@ -255,7 +255,10 @@ extension Lowering {
             return self.fail("argument-count", "\(builtin.name) takes a breaker and a body", help: help, at: range)
         }
         let acquire = Expression(.builtin(builtin, arguments: [self.lower(items[1])]), range: range)
-        let body = self.lowerBody(items[2...], of: builtin.name, range: range)
+        // A function without parameters is called, as in `distributed-transaction`.
+        let isFunction = items.count == 3 && self.parameterCount(of: items[2]) == 0
+        let forms = isFunction ? [SyntaxNode(.list([items[2]]), range: items[2].range)] : items[2...]
+        let body = self.lowerBody(forms, of: builtin.name, range: range)
         let mark = self.scope.mark
         let permit = self.scope.bind(Self.hidden("permit"), at: range, warnsWhenUnused: false)
         let result = self.scope.bind(Self.hidden("result"), at: range, warnsWhenUnused: false)

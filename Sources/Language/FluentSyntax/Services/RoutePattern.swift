@@ -33,6 +33,9 @@ package struct RoutePattern: Hashable, Sendable {
             guard !part.contains("*") || (part == "*" && index == parts.count - 1) else {
                 throw Problem(message: "in the path \(text), * must be the whole last segment")
             }
+            guard !part.hasPrefix("{") || !part.hasSuffix("}") else {
+                throw Problem(message: "in the path \(text), write :\(part.dropFirst().dropLast()) instead of \(part)")
+            }
             if case .parameter(let name) = segment, name.isEmpty || segments.contains(segment) {
                 throw Problem(message: "in the path \(text), each parameter needs a name of its own, as in /:id")
             }
