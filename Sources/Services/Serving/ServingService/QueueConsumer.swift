@@ -3,6 +3,7 @@ internal import ActorsCore
 internal import DataCore
 internal import DataService
 internal import Engine
+internal import FluentSyntax
 internal import NIOCore
 internal import NIOPosix
 internal import Platform
@@ -12,9 +13,14 @@ internal import Synchronization
 ///
 /// Isolation: any thread.
 final class QueueConsumer: DataFollower {
+    private typealias Postponed = (item: QueueItem, until: Int64)
+
     private struct State {
         /// The items whose tasks run, with their attempts.
         var held: [UInt64: UInt16] = [:]
+
+        /// The held items that wait for an open circuit's next trial.
+        var postponed: [Postponed] = []
 
         /// Acknowledgements and releases that have not been committed.
         var settlingCount = 0
@@ -53,6 +59,7 @@ final class QueueConsumer: DataFollower {
     func close() {
         self.setPaused(true)
         self.log.remove(self)
+        self.loop.execute { self.resumePostponed(at: .max) }
     }
 
     func setPaused(_ isPaused: Bool) { self.state.withLock { $0.isPaused = isPaused } }
@@ -92,6 +99,7 @@ final class QueueConsumer: DataFollower {
             let held = self.state.withLock { $0.held }
             let current = zip(due, renewals).filter { held[$0.0.key] == $0.0.value }.map(\.1)
             if !current.isEmpty { self.log.commit([DataRequest(DataTransaction(operations: current)) { _ in }]) }
+            self.resumePostponed(at: now)
             self.lease()
         }
     }
@@ -122,49 +130,69 @@ final class QueueConsumer: DataFollower {
             (state.isLeasing, state.nextLease) = (false, items == nil ? now + Self.retryMilliseconds.first : 0)
             for item in items ?? [] { state.held[item.number] = item.attempt }
         }
-        for item in items ?? [] {
-            let origin = TaskCompletion { result in self.loop.execute { self.finish(item, result.outcome) } }
-            let deadline = now + self.definition.timeoutMilliseconds
-            self.program.system.start(
-                TaskRequest(
-                    entry: self.definition.entry,
-                    .call(index: 0, argument: item.content),
-                    deadline: deadline,
-                    trace: nil,
-                    origin: origin
-                )
-            )
-        }
+        for item in items ?? [] { self.start(item, at: now) }
         self.log.show(to: self)
     }
 
-    private func finish(_ item: QueueItem, _ outcome: TaskResult.Outcome) {
-        var operation = DataTransaction.Operation.take(self.key, number: item.number, attempt: item.attempt)
-        switch outcome {
-        case .value: break
-        case .interrupted, .notStarted:
-            operation = .renewLease(self.key, number: item.number, attempt: item.attempt, milliseconds: 1)
-        default:
-            let queue = self.definition.queue
-            self.program.logFailure(
-                of: "the consumer of \(queue.name) (attempt \(item.attempt) of \(queue.attemptLimit))",
-                outcome
+    private func start(_ item: QueueItem, at now: Int64) {
+        self.program.system.start(
+            TaskRequest(
+                entry: self.definition.entry,
+                .call(index: 0, argument: item.content),
+                deadline: now + self.definition.timeoutMilliseconds,
+                trace: nil,
+                origin: TaskCompletion { result in self.loop.execute { self.finish(item, result.outcome) } }
             )
-            let backoff = min(
-                Self.retryMilliseconds.first << Int64(min(item.attempt - 1, 16)),
-                Self.retryMilliseconds.longest
-            )
-            let delay = Int64(item.attempt) < queue.attemptLimit ? backoff : 1
-            operation = .renewLease(self.key, number: item.number, attempt: item.attempt, milliseconds: delay)
+        )
+    }
+
+    /// Restarts the postponed items that are due, or releases all of them if the consumer is paused.
+    private func resumePostponed(at now: Int64) {
+        let (due, isPaused) = self.state.withLock { state in
+            let isDue = { [isPaused = state.isPaused] (waiting: Postponed) in isPaused || waiting.until <= now }
+            defer { state.postponed.removeAll(where: isDue) }
+            return (state.postponed.filter(isDue), state.isPaused)
         }
+        for (item, _) in due {
+            if isPaused { self.finish(item, .notStarted) } else { self.start(item, at: now) }
+        }
+    }
+
+    private func finish(_ item: QueueItem, _ outcome: TaskResult.Outcome) {
+        if case .failed(let error) = outcome, case .call(let failure) = error.code, failure.kind == .circuitOpen {
+            // No call was made, so the item keeps its lease and loses no attempt.
+            let now = SystemMonotonicClock().milliseconds
+            self.state.withLock { $0.postponed.append((item, now + max(1, failure.retryAfterMilliseconds ?? 0))) }
+            return self.resumePostponed(at: now)
+        }
+        let operations = self.operations(settling: item, outcome)
         self.state.withLock { state in
             if state.held[item.number] == item.attempt { state.held[item.number] = nil }
             state.settlingCount += 1
         }
         // If this fails, the lease expires and the item is delivered again.
         self.log.commit([
-            DataRequest(DataTransaction(operations: [operation])) { _ in self.state.withLock { $0.settlingCount -= 1 } }
+            DataRequest(DataTransaction(operations: operations)) { _ in self.state.withLock { $0.settlingCount -= 1 } }
         ])
         self.lease()
+    }
+
+    private func operations(settling item: QueueItem, _ outcome: TaskResult.Outcome) -> [DataTransaction.Operation] {
+        let queue = self.definition.queue
+        let isLastAttempt = Int64(item.attempt) >= queue.attemptLimit
+        let removal = DataTransaction.Operation.take(self.key, number: item.number, attempt: item.attempt)
+        var delay: Int64 = 1
+        switch outcome {
+        case .value: return [removal]
+        case .interrupted, .notStarted:
+            // The item has not failed, so it must not move to the queue of failures.
+            if isLastAttempt { return [removal, .append(self.key, item.content, milliseconds: 0)] }
+        default:
+            let subject = "the consumer of \(queue.name) (attempt \(item.attempt) of \(queue.attemptLimit))"
+            self.program.logFailure(of: subject, outcome)
+            let backoff = Self.retryMilliseconds.first << Int64(min(item.attempt - 1, 16))
+            if !isLastAttempt { delay = min(backoff, Self.retryMilliseconds.longest) }
+        }
+        return [.renewLease(self.key, number: item.number, attempt: item.attempt, milliseconds: delay)]
     }
 }
