@@ -1,6 +1,7 @@
 """Services on three nodes."""
 import collections
 import concurrent.futures
+import contextlib
 import http.client
 import signal
 import socket
@@ -128,7 +129,34 @@ class Cluster(harness.WithCluster):
     def test_replacing_a_program_with_a_stream_fails_no_request(self):
         self.replace_under_load(VERSIONED + STREAM)
 
+    def test_a_replacement_that_fails_is_rolled_back_and_fails_no_request(self):
+        with socket.create_server(("127.0.0.1", 0)) as taken:
+            faults = ['(throw "broken")', f'(define-service other :port {taken.getsockname()[1]} :endpoints [(GET "/" identity)])']
+            with self.load(VERSIONED) as (port, addresses):
+                for fault in faults:
+                    done = self.weir("submit", self.write("versioned.fl", VERSIONED % (port, "v2") + fault), "--replace", check=False)
+                    self.assertEqual(done.returncode, 1, done.stderr)
+                    serving.eventually(lambda: all(serving.request(a, "GET", "/x").text == "v1" for a in addresses), "v1 resumes")
+
+    def test_an_interrupted_item_is_delivered_to_the_next_version(self):
+        program = """(define-distributed-actor silent :placement 'singleton (receive ((ask _reply-to) nil)))
+            (consume (distributed-queue "once" :attempts 1)
+                     (lambda (n) (put! (distributed-map "seen") n %d) (when (= %d 1) (await (? (actor silent) (ask))))))"""
+        self.submit("once.fl", program % (1, 1))
+        self.evaluate('(enqueue! (distributed-queue "once") "item")')
+        serving.eventually(lambda: self.evaluate('(get (distributed-map "seen") "item")') == "1", "the first version starts")
+        self.submit("once.fl", program % (2, 2), "--replace")
+        serving.eventually(lambda: self.evaluate('(get (distributed-map "seen") "item")') == "2", "the second version starts")
+
     def replace_under_load(self, program):
+        with self.load(program) as (port, addresses):
+            for version in ("v2", "v3"):
+                self.submit("versioned.fl", program % (port, version), "--replace")
+                serving.eventually(lambda v=version: all(serving.request(a, "GET", "/x").text == v for a in addresses), version)
+
+    @contextlib.contextmanager
+    def load(self, program):
+        """Submits the first version, sends requests to all nodes, and checks at the end that none has failed."""
         port, done = serving.free_port(), threading.Event()
         self.submit("versioned.fl", program % (port, "v1"))
         addresses = self.addresses("versioned")
@@ -145,9 +173,7 @@ class Cluster(harness.WithCluster):
         with concurrent.futures.ThreadPoolExecutor(6) as pool:
             clients = [pool.submit(load, number) for number in range(6)]
             try:
-                for version in ("v2", "v3"):
-                    self.submit("versioned.fl", program % (port, version), "--replace")
-                    serving.eventually(lambda v=version: all(serving.request(a, "GET", "/x").text == v for a in addresses), version)
+                yield port, addresses
             finally:
                 done.set()
         self.assertEqual({status for client in clients for status, _ in client.result()}, {200})

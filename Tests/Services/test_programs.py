@@ -69,6 +69,9 @@ class CircuitBreakers(harness.WithDirectory):
             (println (try (with-circuit-breaker b (println "ran")) (catch e [(get e :error) (> (get e :retry-after) 3000000)])))""")
         self.assertEqual(lines, ["call-failed :closed", "1 :closed", "call-failed :closed", "call-failed :open", '["circuit-open" true]'])
 
+    def test_a_function_as_the_body_is_called(self):
+        self.assertEqual(self.printed("(define-circuit-breaker b) (println (with-circuit-breaker b (lambda () 7)))"), ["7"])
+
     def test_successful_trials_close_it(self):
         lines = self.printed("""
             (define-circuit-breaker b :failure-threshold 1 :success-threshold 2 :half-open-after 20)
@@ -119,6 +122,13 @@ class Consumers(harness.WithDirectory):
         lines = self.printed("""(define q (distributed-queue "q")) (consume q (lambda (n) (println n)) :concurrency 4)
             (for (n (range 200)) (enqueue! q n))""")
         self.assertEqual(sorted(map(int, lines)), list(range(200)))
+
+    def test_an_open_circuit_costs_an_item_no_attempt(self):
+        lines = self.printed("""(define-circuit-breaker b :failure-threshold 1 :half-open-after 600)
+            (define q (distributed-queue "q" :attempts 1))
+            (consume q (lambda (n) (with-circuit-breaker b (if (= n 0) (throw "down") (println n)))))
+            (for (n (range 4)) (enqueue! q n))""")
+        self.assertEqual(lines, ["1", "2", "3"])
 
     def test_a_failing_item_is_retried_and_then_set_aside(self):
         program = """(define q (distributed-queue "q" :attempts 2)) (consume q (lambda (n) (println n) (quot 1 n)))

@@ -60,6 +60,10 @@ class Requests(harness.WithDirectory):
         responses = [self.ask(method, "/nothing") for method in ("OPTIONS", "PUT")]
         self.assertEqual([(r.status, r.headers["Allow"]) for r in responses], [(s, "DELETE, GET, HEAD, OPTIONS") for s in (204, 405)])
 
+    def test_a_response_may_have_headers_and_no_body(self):
+        response = self.ask("GET", "/moved")
+        self.assertEqual((response.status, response.headers["Location"], response.text), (302, "/there", ""))
+
     def test_a_list_repeats_a_header(self):
         self.assertEqual(self.ask("GET", "/cookies").headers.get_all("Set-Cookie"), ["a=1", "b=2"])
 
@@ -86,6 +90,10 @@ class Requests(harness.WithDirectory):
         types = {"application/json; charset=utf-8": '\ufeff{"a":9007199254740993}', "application/x-www-form-urlencoded": "a=x+y", "": "a=1"}
         bodies = [self.ask("POST", "/echo", body, {"Content-Type": kind}).text for kind, body in types.items()]
         self.assertEqual(bodies, ['{"a":9007199254740993}', '{"a":"x y"}', "a=1"])
+
+    def test_a_repeated_field_of_a_form_is_a_list(self):
+        response = self.ask("POST", "/echo", "a=1&b=2&a=3&a=4", {"Content-Type": "application/x-www-form-urlencoded"})
+        self.assertEqual(response.json, {"a": ["1", "3", "4"], "b": "2"})
 
     def test_malformed_and_deeply_nested_json_is_400(self):
         responses = [self.ask("POST", "/echo", body, {"Content-Type": "application/json"}) for body in ('{"a":', "[" * 50_000)]

@@ -76,15 +76,17 @@ struct NodeProgramRunner: ProgramRunner {
     private func actors(of attempt: ProgramAttempt) -> ClusterActors {
         let node = self.node
         let replace: @Sendable (UInt64) -> Void = { job in
-            // The catalog ends a predecessor when the streams of this job run. Until then it must be able to resume.
+            // The catalog ends a predecessor when this job has started. Until then it must be able to resume.
             if job != attempt.submission.predecessor { CatalogClient(node: node, job: job).cancel() }
         }
-        return ClusterActors(
+        var actors = ClusterActors(
             job: attempt.job,
             epoch: attempt.epoch,
             endsWhenIdle: attempt.submission.showsValues,
             isOpen: { CatalogClient(node: node, job: $0).hasEnded == false },
             replace: attempt.submission.replacesRunning ? replace : nil
         )
+        actors.isOnTrial = { [job = attempt.job] in CatalogClient(node: node, job: job).isReplacing }
+        return actors
     }
 }

@@ -38,6 +38,7 @@ extension RuntimeConfiguration {
         }
         review.definesStream = program.definesStream(for: submission)
         review.keepsData = program.keepsData
+        review.definesTasks = program.definesTasks
         review.definesActors = program.definesActors && !program.forms.contains { $0.definesJob(submission.job) }
         review.usesNodeServices = program.usesNodeServices
         review.inputs = self.files(of: submission, program, isWanted: isWanted).inputs

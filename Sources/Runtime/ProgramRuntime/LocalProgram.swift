@@ -78,6 +78,7 @@ package final class LocalProgram: RunnableProgram {
             if runs {
                 try evaluation.submitOnlyJob()
                 self.context.options.cluster?.streams?.noteEvaluated()
+                self.context.observer.topLevelEvaluated()
                 try evaluation.serve()
             }
             return .finished

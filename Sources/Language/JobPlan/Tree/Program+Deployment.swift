@@ -4,6 +4,9 @@ extension Program {
     /// Whether a cluster publishes actors or services for it, under a name that only one job may hold.
     package var definesActors: Bool { self.calls { $0 != .invariant && $0.effects.contains(.defines) } }
 
+    /// Whether it has a service, a consumer or a health check.
+    package var definesTasks: Bool { self.calls { $0.handler == .services && $0.effects.contains(.defines) } }
+
     /// Whether it needs a service that nodes have and worker processes lack, such as actors or the store.
     package var usesNodeServices: Bool {
         self.keepsData

@@ -38,7 +38,9 @@ extension JobRoutes {
         let named = jobs.first { $0.id == program.predecessor }
         guard named?.state.isTerminal != true else { return deployment }
         let open = try await self.deployed(among: named.map { [$0] } ?? namesakes)
-        guard review.definesStream || open.contains(where: \.review.definesStream) else { return deployment }
+        guard review.definesStream || review.definesTasks || open.contains(where: \.review.definesStream) else {
+            return deployment
+        }
         var replacement = JobDeployment(newestJob: jobs.last?.id ?? 0)
         if let old = try Self.choose(among: open.map(\.job), for: program, in: jobs) {
             try await self.checkCanReplace(old, with: program)
@@ -70,8 +72,8 @@ extension JobRoutes {
         if review.definesActors, let old = try await self.deployed(among: running).last(where: \.review.definesActors) {
             throw Problem(
                 .conflict,
-                "\(JobName.text(of: old.job.id)) runs actors of a program called \(program.programName): submit this one "
-                    + "with --replace to continue with their states and messages, or give it another name"
+                "\(JobName.text(of: old.job.id)) runs actors or services of a program called \(program.programName): submit this one "
+                    + "with --replace to take them over, or give it another name"
             )
         }
         let copy = running.first { !$0.checkpoints.isEmpty && $0.program.hasParameters(of: program) }

@@ -23,6 +23,9 @@ package struct ClusterActors: Sendable {
     /// Ends another job, whose actors this one goes on with; nil where it may not.
     package let replace: (@Sendable (_ job: UInt64) -> Void)?
 
+    /// Whether the job is replacing another one, which resumes if this one ends now.
+    package var isOnTrial: @Sendable () -> Bool = { false }
+
     /// Whether the job is to end when its actors have nothing more to do; otherwise it goes on until somebody cancels it.
     package let endsWhenIdle: Bool
 

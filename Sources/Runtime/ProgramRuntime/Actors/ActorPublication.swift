@@ -111,7 +111,7 @@ struct ActorPublication {
             if let objection { throw .host(message: objection) }
         }
         if isOpen, old.outlines.contains(where: { $0.name == CompiledTasks.typeName }) {
-            serving?.drain(self.name, for: new.job)
+            serving?.drain(self.name, job: old.job)
         }
         // First: whoever runs this program again finds that it has ended.
         if isOpen { cluster.replace?(old.job) }

@@ -196,7 +196,7 @@ final class ProgramActors: Sendable {
     func finish(_ context: ProgramContext, hasFailed: Bool) {
         let running = self.running.withLock { $0 }
         defer {
-            context.services.drain(self.program)
+            context.services.drain(self.program, in: context)
             running.system?.close()
             running.client?.close()
         }

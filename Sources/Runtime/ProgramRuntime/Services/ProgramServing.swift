@@ -2,6 +2,7 @@ internal import DataService
 internal import Engine
 internal import FluentSyntax
 internal import JobExecution
+internal import JobPlan
 internal import ServingCore
 internal import ServingService
 internal import Synchronization
@@ -91,10 +92,13 @@ final class ProgramServing: Sendable {
         }
     }
 
-    /// Lets the requests in flight finish, if the program has a host of its own.
-    func drain(_ program: String) {
+    /// Lets the requests in flight finish, if the program has a host of its own or its predecessor is about to resume.
+    func drain(_ program: String, in context: ProgramContext) {
         let state = self.state.withLock { $0 }
-        if state.services?.isListening == true { state.ownHost?.drain(program) }
+        if case .cluster(let cluster) = context.options.actors, context.program.definesTasks, cluster.isOnTrial() {
+            context.options.serving?.drain(program, job: cluster.job)
+        }
+        if let services = state.services, services.isListening { state.ownHost?.drain(program, job: services.job) }
     }
 
     func close() { self.state.withLock { $0.ownHost.take() }?.close() }

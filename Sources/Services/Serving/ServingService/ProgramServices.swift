@@ -23,7 +23,7 @@ package final class ProgramServices: TaskHosting {
         var consumers: [QueueConsumer] = []
     }
 
-    let job: UInt64
+    package let job: UInt64
     private let host: ServiceHost
     private let log: @Sendable () -> (any DataLog)?
     private let state = Mutex<Running?>(nil)

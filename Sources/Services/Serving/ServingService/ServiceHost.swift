@@ -24,7 +24,8 @@ package final class ServiceHost: TaskHosts {
 
     /// A program whose next version is about to start.
     private struct Replacement {
-        let successor: UInt64
+        /// The job of the version that stops.
+        let job: UInt64
         let end: Int64
         let drainEnd: Int64
 
@@ -124,17 +125,16 @@ package final class ServiceHost: TaskHosts {
     }
 
     /// Lets new requests to a program wait for its next version; `drained` is called when those in flight have ended.
-    func drain(_ name: String, for successor: UInt64, drained: @escaping @Sendable () -> Void) {
+    func drain(_ name: String, job: UInt64, drained: @escaping @Sendable () -> Void) {
         let now = self.clock.milliseconds
         self.state.withLock { state in
-            let jobs = state.programs.filter { $0.job != successor && $0.running?.program.name == name }.map(\.job)
+            let running = state.announcement.instances.filter { $0.job == job }
             let known = state.replacements[name]
             state.replacements[name] = Replacement(
-                successor: max(successor, known?.successor ?? 0),
+                job: job,
                 end: now + Self.replacementMilliseconds,
                 drainEnd: now + Self.drainMilliseconds,
-                instances: jobs.isEmpty
-                    ? known?.instances ?? [] : state.announcement.instances.filter { jobs.contains($0.job) },
+                instances: running.isEmpty ? known?.instances ?? [] : running,
                 drained: (known?.drained ?? []) + [drained]
             )
         }
@@ -142,9 +142,9 @@ package final class ServiceHost: TaskHosts {
     }
 
     /// Blocks until the requests to a program that are in flight have ended, before the program stops.
-    package func drain(_ name: String) {
+    package func drain(_ name: String, job: UInt64) {
         let drained = Wakeup()
-        self.drain(name, for: .max) { drained.signal() }
+        self.drain(name, job: job) { drained.signal() }
         drained.wait(milliseconds: Self.drainMilliseconds)
     }
 
@@ -279,12 +279,12 @@ package final class ServiceHost: TaskHosts {
         let replacements = self.state.withLock { state in
             for (name, program) in named {
                 program.setDraining(
-                    state.replacements[name].map { program.job < $0.successor && now < $0.end } ?? false
+                    state.replacements[name].map { program.job == $0.job && now < $0.end } ?? false
                 )
             }
             for (name, replacement) in state.replacements {
                 let versions = named.filter { $0.name == name }.map(\.program)
-                let isOver = now >= replacement.end || versions.contains { $0.job >= replacement.successor }
+                let isOver = now >= replacement.end || versions.contains { $0.job != replacement.job }
                 if isOver || now >= replacement.drainEnd || !versions.contains(where: \.isBusy) {
                     drained += replacement.drained
                     state.replacements[name]?.drained = []

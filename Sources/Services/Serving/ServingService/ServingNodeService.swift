@@ -18,7 +18,7 @@ extension ServiceKind {
 package final class ServingNodeService: NodeService {
     private enum Request: UInt8 {
         case document
-        /// The successor's job and the name of the program follow.
+        /// The job that is being replaced and the name of the program follow.
         case drain
     }
 
@@ -64,6 +64,9 @@ package final class ServingNodeService: NodeService {
         if let message = ServiceMessage(message) { self.host.receive(message, from: node.node) }
     }
 
+    /// With several calls in flight, the event loop has better things to do than to poll.
+    package var expectsNextMessage: Bool { self.host.calls.pendingCount <= 1 }
+
     package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
         var reader = MessageReader(question)
         switch (try? reader.read(UInt8.self)).flatMap(Request.init) {
@@ -72,7 +75,7 @@ package final class ServingNodeService: NodeService {
             guard let job = try? reader.read(UInt64.self), let program = try? reader.readText() else {
                 return answer([])
             }
-            self.host.drain(program, for: job) { answer([]) }
+            self.host.drain(program, job: job) { answer([]) }
         case nil: answer([])
         }
     }
@@ -94,10 +97,10 @@ package final class ServingNodeService: NodeService {
     }
 
     /// Blocks until every node holds back new requests to a program, and has finished those in flight.
-    package func drain(_ program: String, for successor: UInt64) {
+    package func drain(_ program: String, job: UInt64) {
         var writer = MessageWriter()
         writer.write(Request.drain.rawValue)
-        writer.write(successor)
+        writer.write(job)
         writer.write(program)
         let (request, nodes) = (writer.bytes, self.present.withLock { $0 })
         let left = Atomic(nodes.count)

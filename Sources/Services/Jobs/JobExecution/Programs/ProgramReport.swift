@@ -10,6 +10,8 @@ package final class ProgramReport: RunObserver {
         var lines: [String] = []
         var actors: [String] = []
         var topLevelFailure: String?
+        var isEvaluated = false
+        var isDeployed = false
         var running: [(name: String, snapshot: @Sendable () -> JobSnapshot)] = []
     }
 
@@ -61,6 +63,14 @@ package final class ProgramReport: RunObserver {
 
     package func topLevelFailed(_ reason: String) { self.state.withLock { $0.topLevelFailure = reason } }
 
+    package func topLevelEvaluated() { self.state.withLock { $0.isEvaluated = true } }
+
+    /// Whether all top-level forms have been evaluated without an error.
+    package var isEvaluated: Bool { self.state.withLock { $0.isEvaluated } }
+
+    /// Whether the nodes run its actors and services, and no top-level form has failed.
+    package var isDeployed: Bool { self.state.withLock { $0.isDeployed && $0.topLevelFailure == nil } }
+
     /// Names the actor types that run; nil if there are none.
     package var actorActivity: String? {
         self.state.withLock { $0.actors.isEmpty ? nil : "runs actors: \($0.actors.joined(separator: ", "))" }
@@ -76,7 +86,7 @@ package final class ProgramReport: RunObserver {
         return running.map { $0.snapshot().situation }.joined(separator: "; ")
     }
 
-    package func actorsRun(_ types: [String]) { self.state.withLock { $0.actors = types } }
+    package func actorsRun(_ types: [String]) { self.state.withLock { ($0.actors, $0.isDeployed) = (types, true) } }
 
     package func printLine(_ line: [UInt8]) {
         self.add(String(decoding: line.prefix(Self.lineBytesLimit), as: UTF8.self))

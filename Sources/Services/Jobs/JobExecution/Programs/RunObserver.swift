@@ -12,6 +12,9 @@ package protocol RunObserver: AnyObject, Sendable {
     /// The nodes of a cluster run these types of actors for the program; none: not any more.
     func actorsRun(_ types: [String])
 
+    /// All top-level forms have been evaluated; actors, services and jobs may still run.
+    func topLevelEvaluated()
+
     /// A top-level form has failed; jobs that were submitted before it may still run.
     func topLevelFailed(_ reason: String)
 
@@ -24,6 +27,7 @@ package protocol RunObserver: AnyObject, Sendable {
 
 extension RunObserver {
     package func actorsRun(_ types: [String]) {}
+    package func topLevelEvaluated() {}
     package func topLevelFailed(_ reason: String) {}
 }
 

@@ -60,6 +60,9 @@ package struct CatalogClient {
         return epoch
     }
 
+    /// Whether the job is replacing another one that has not ended yet.
+    package var isReplacing: Bool { self.read()?.handover != nil }
+
     /// Ends the job, or suspends it if it is being replaced.
     ///
     /// If no leader answers, the job gets another run, which ends at once.

@@ -14,6 +14,9 @@ package struct ProgramReview: Sendable {
     /// Whether it has actors, which only one job of its name may run.
     package var definesActors = false
 
+    /// Whether it has a service, a consumer or a health check, whose replacement is rolled back if it fails.
+    package var definesTasks = false
+
     /// Whether it uses services that worker processes lack.
     package var usesNodeServices = false
 

@@ -51,6 +51,7 @@ final class ProgramRun: ManagedRun {
         var program: (any RunnableProgram)?
         var report: ProgramReport?
         var end: End?
+        var isOver = false
         var epoch: UInt64?
         var workerCount: Int?
 
@@ -70,6 +71,9 @@ final class ProgramRun: ManagedRun {
 
     /// Runs the program's streams; nil if it has none.
     private let streams: DelegatedStreams?
+
+    /// Whether it must confirm a handover; the streams of a program do that themselves.
+    private let isOnTrial: Bool
     private let state = Mutex(State())
     private let wakeup = Wakeup()
     private let clock = SystemMonotonicClock()
@@ -83,6 +87,7 @@ final class ProgramRun: ManagedRun {
         _ streams: DelegatedStreams? = nil
     ) {
         self.streams = streams
+        self.isOnTrial = job.handover != nil && streams == nil
         self.before = job.workers
         self.inputSites = InputSites(known: job.sites)
         self.job = job.withoutNodes
@@ -145,11 +150,36 @@ final class ProgramRun: ManagedRun {
                 // What they were given leads back here: they would keep each other.
                 state.program = nil
                 state.report = nil
+                state.isOver = true
             }
         }
         self.state.withLock { $0.epoch = epoch }
         let span = self.traces.recorder.begin(run: self.job, epoch: epoch)
+        if self.isOnTrial {
+            do { try DetachedThread.start(name: "weir-trial") { self.confirmWhenStarted(epoch) } } catch {
+                _ = self.command(.confirm(self.job.id, epoch: epoch))
+            }
+        }
         span.end(failure: self.run(epoch, under: span, conclude))
+    }
+
+    /// A top level that continues to run after it has started its services is on trial for this long.
+    private static let trialTimeout = Duration.seconds(5)
+    private static let trialPollMilliseconds: Int64 = 20
+
+    /// Ends the predecessor when this program has started; if it fails before, the catalog resumes the predecessor.
+    private func confirmWhenStarted(_ epoch: UInt64) {
+        let pause = Wakeup()
+        var deployedAt: Duration?
+        while self.state.withLock({ $0.end == nil && !$0.isOver }) {
+            let report = self.state.withLock { $0.report }
+            deployedAt = report?.isDeployed == true ? deployedAt ?? self.clock.now : nil
+            if report?.isEvaluated == true || deployedAt.map({ self.clock.now - $0 > Self.trialTimeout }) == true {
+                _ = self.command(.confirm(self.job.id, epoch: epoch))
+                return
+            }
+            pause.wait(milliseconds: Self.trialPollMilliseconds)
+        }
     }
 
     /// - Returns: Why it failed; nil where it didn't.
