@@ -175,6 +175,10 @@ class Lifecycle(harness.WithDirectory):
         for options, message in mistakes.items():
             self.assertIn(message, self.run_program(self.SERVICE % options, command="check").stderr)
 
+    def test_sim_warns_that_it_runs_no_handler(self):
+        done = self.run_program("(define-service s :operations {:go (lambda () 1)})", command="sim")
+        self.assertIn("services, consumers and health checks are not simulated", done.stderr)
+
     def test_two_routes_for_the_same_requests_are_refused(self):
         done = self.run_program('(define-service web :port 0 :endpoints [(GET "/:a" (lambda (_) 1)) (GET "/:b" (lambda (_) 2))])')
         self.assertIn("matches the same requests as GET /:a", done.stderr)

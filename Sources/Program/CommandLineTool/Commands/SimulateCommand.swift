@@ -76,6 +76,9 @@ struct SimulateCommand: ToolCommand {
             options: options,
             observer: SilentObserver(console: console)
         )
+        if checked.program.definesTasks {
+            console.note("warning: services, consumers and health checks are not simulated")
+        }
         if checked.program.hasActors || (checked.program.keepsData && checked.program.jobNames.isEmpty) {
             return self.simulateActors(checked, options, console)
         }
