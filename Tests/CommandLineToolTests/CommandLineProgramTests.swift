@@ -32,8 +32,8 @@ import Testing
             call.notes == """
                 error: can't run the command 'chek': there is no such command; did you mean 'check'? \
                 there are run, check, fmt, explain, sim, checkpoint, savepoint, why, history, node, nodes, eval, submit, \
-                jobs, job, cancel, results, logs, trace, rescale, actors, actor, data, cluster, config, completion, \
-                manual, help
+                jobs, job, cancel, results, logs, trace, rescale, actors, actor, services, data, cluster, config, \
+                completion, manual, help
 
                 """
         )

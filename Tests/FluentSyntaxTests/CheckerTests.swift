@@ -144,7 +144,8 @@ import Testing
         #expect(diagnostic?.help == "write (emit key value)")
     }
 
-    @Test(arguments: Builtin.allCases)
+    /// The excluded builtins are lowered to calls with other arguments than a program writes.
+    @Test(arguments: Builtin.allCases.filter { !$0.isMiddleware && $0 != .consume && $0 != .withCircuitBreaker })
     func `the usage of a builtin names as many arguments as it takes`(builtin: Builtin) {
         let words = builtin.usage.dropFirst().dropLast().split(separator: " ").dropFirst()
         let optional = words.filter { $0.hasPrefix("[") || $0.hasSuffix("…") }.count

@@ -60,14 +60,18 @@ import Testing
     @Test(arguments: ["part-committed:1", "part-committed:3", "sinks-committed", "manifest-written"])
     func `a stream that is killed during a delivery writes each record once`(failpoint: String) throws {
         let program = """
+            (define (wait steps) (when (> steps 0) (wait (- steps 1))))
             (define-stream-processor ids :source (generate :records 9000 :format 'json) :time :time
-              :sink (distributed-queue "ids") (map :id))
+              :sink (distributed-queue "ids")
+              (map (lambda (event) (wait (parse-int (param "steps" "0"))) (get event :id))))
             """
         let reader = """
             (define-stream-processor read :source (distributed-queue "ids") :sink (stdout))
             """
         let options = ["--state", "state", "--resume", "--checkpoint-interval", "50ms"]
-        #expect(try self.run(program, options, failpoint: failpoint).code != 0)
+        // Only a periodic checkpoint reaches the last two failpoints, so the first run must be slow.
+        let delay = failpoint.hasPrefix("part") ? [] : ["-Dsteps=50000"]
+        #expect(try self.run(program, options + delay, failpoint: failpoint).code != 0)
 
         _ = try self.output(program, options)
 

@@ -131,7 +131,7 @@ class Cluster(harness.WithCluster):
 
     def test_a_replacement_that_fails_is_rolled_back_and_fails_no_request(self):
         with socket.create_server(("127.0.0.1", 0)) as taken:
-            faults = ['(throw "broken")', f'(define-service other :port {taken.getsockname()[1]} :endpoints [(GET "/" identity)])']
+            faults = ['(throw "broken")', f'(define-service other :port {taken.getsockname()[1]} :endpoints [(GET "/" str)])']
             with self.load(VERSIONED) as (port, addresses):
                 for fault in faults:
                     done = self.weir("submit", self.write("versioned.fl", VERSIONED % (port, "v2") + fault), "--replace", check=False)

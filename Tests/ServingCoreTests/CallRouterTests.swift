@@ -134,9 +134,9 @@ import Testing
         }
 
         private mutating func deliver() {
+            self.unsent = self.unsent.filter { self.router.isPending(attempt: $0.attempt) }
             guard !self.unsent.isEmpty else { return }
             let (attempt, call, node) = self.unsent.removeFirst()
-            guard self.router.isPending(attempt: attempt) else { return }
             let reply = [CallReply.value([]), .value([]), .interrupted, .refused(isOverloaded: false)][
                 Int(self.random.next() % 4)
             ]

@@ -306,7 +306,7 @@ extension Builtin {
                 .accepting(options: ["origins", "credentials", "expose"])
         case .discoverService: .serviceCall("discover-service", 1...1, "name", .reads)
         case .serviceInstances: .serviceCall("service-instances", 1...1, "service", .reads)
-        case .remoteCall: .serviceCall("remote-call", 1..., "service operation argument…", [.writes, .serializes])
+        case .remoteCall: .serviceCall("remote-call", 1..., "target argument…", [.writes, .serializes])
         case .healthStatus: .serviceCall("health-status", 1...1, "check", .reads)
         case .withCircuitBreaker: .serviceCall("with-circuit-breaker", 1...2, "breaker body…", .writes)
         case .circuitState: .serviceCall("circuit-state", 1...1, "breaker", .reads)

@@ -99,11 +99,7 @@ struct FunctionUseCheck {
             self.visit(function, owner)
             for argument in arguments { self.visit(argument, owner) }
         case .list(let elements): for element in elements { self.visit(element, owner) }
-        case .map(let entries):
-            for entry in entries {
-                self.visit(entry.key, owner)
-                self.visit(entry.value, owner)
-            }
+        case .map(let entries): for part in entries.flatMap({ [$0.key, $0.value] }) { self.visit(part, owner) }
         case .forEach(_, let sequence, let body, _):
             self.visit(sequence, owner)
             self.visit(body, owner)
