@@ -101,7 +101,7 @@ extension DataWork {
             return .true
         default:
             guard arguments.count < 2 || arguments[1].option("wait") == nil else {
-                let reason = "only the top level can wait for an item, outside of transactions: leave :wait out, or use consume"
+                let reason = "only the top level can wait, outside of transactions: leave :wait out, or use consume"
                 throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
             }
             do throws(EvaluationError.Code) {

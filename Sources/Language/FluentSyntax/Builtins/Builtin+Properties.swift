@@ -58,7 +58,8 @@ extension Builtin {
 
     /// Whether a task or a transient actor passes it to the environment of its services.
     package var isExternalCall: Bool {
-        self.handler == .services || self.handler == .http || (self.handler == .cluster && self.context == .topLevelOrTask)
+        self.handler == .services || self.handler == .http
+            || (self.handler == .cluster && self.context == .topLevelOrTask)
     }
 
     package var isRoute: Bool { [.getRoute, .postRoute, .putRoute, .patchRoute, .deleteRoute].contains(self) }

@@ -7,7 +7,8 @@ extension Program {
             || self.forms.contains { form in
                 form.containsAny { expression in
                     switch expression.kind {
-                    case .builtin(let builtin, _), .constant(.builtin(let builtin)): builtin.handler == .http || builtin == .remoteCall
+                    case .builtin(let builtin, _), .constant(.builtin(let builtin)):
+                        builtin.handler == .http || builtin == .remoteCall
                     default: false
                     }
                 }

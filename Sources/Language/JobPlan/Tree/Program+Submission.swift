@@ -23,7 +23,8 @@ extension Program {
         self.forms.contains { form in
             form.containsAny { expression in
                 switch expression.kind {
-                case .builtin(let builtin, _): builtin.effects.contains(.persists) && (includingServices || builtin.handler != .services)
+                case .builtin(let builtin, _):
+                    builtin.effects.contains(.persists) && (includingServices || builtin.handler != .services)
                 case .connector(let name, _, _): DataForm(rawValue: name) != nil
                 case .constant(.connector(let call)): DataForm(rawValue: call.name) != nil
                 default: false
