@@ -179,6 +179,11 @@ class Lifecycle(harness.WithDirectory):
         done = self.run_program("(define-service s :operations {:go (lambda () 1)})", command="sim")
         self.assertIn("services, consumers and health checks are not simulated", done.stderr)
 
+    def test_a_missing_static_directory_is_reported(self):
+        running = self.serve('(define-service s :port 0 :endpoints [(static "/" "missing")])')
+        running.address("s")
+        self.assertIn("'missing' is not a directory", running.log)
+
     def test_two_routes_for_the_same_requests_are_refused(self):
         done = self.run_program('(define-service web :port 0 :endpoints [(GET "/:a" (lambda (_) 1)) (GET "/:b" (lambda (_) 2))])')
         self.assertIn("matches the same requests as GET /:a", done.stderr)

@@ -293,6 +293,11 @@ package final class TransientSystem: Sendable {
             let request = DataRequest(transaction) { [board = self.board] result in
                 var reason = "can't read the answer of the cluster: run the same weir everywhere"
                 if case .failure(let error) = result { reason = error.description }
+                // The usual description recommends an Idempotency-Key, which only clients of the HTTP API have.
+                if case .failure(.unknownOutcome) = result {
+                    reason =
+                        "the write may or may not have committed, because the leader was lost; read before you retry"
+                }
                 board.change {
                     $0.schedule.add(.committed(ticket: ticket, try? result.get(), reason: reason), to: lane)
                 }

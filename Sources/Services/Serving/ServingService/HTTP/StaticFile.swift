@@ -40,6 +40,11 @@ final class StaticFile: Sendable {
 
     deinit { Glibc.close(self.descriptor) }
 
+    static func isDirectory(_ path: String) -> Bool {
+        var status = stat()
+        return PathCalls.status(path, &status, followsLinks: true) == 0 && status.st_mode & S_IFMT == S_IFDIR
+    }
+
     /// Answers the request with the file at a decoded path; the disk is read on the thread pool.
     static func serve(_ path: [UInt8], under root: String, to exchange: HTTPExchange, headers: [HTTPHeader]) {
         let target = exchange.head.uri.prefix { $0 != "?" }
