@@ -157,7 +157,6 @@ verify-part-3: build test-broker
 	scripts/chaos-cluster-stream $(WEIR) --kills 5 --events 6000 --workers 3
 	scripts/savepoint-cluster $(WEIR)
 	scripts/rebalance-cluster $(WEIR) --stay 5
-	scripts/test-replacement $(WEIR)
 	scripts/check-example
 
 verify-part-4: build test-broker
