@@ -138,7 +138,7 @@ struct StreamDeliveries {
                 .external,
                 retry: .never,
                 "checkpoint \(recorded) was delivered, and the sink's marker of it is gone: brokers forget the offsets "
-                    + "of idle groups, or it is another cluster or store; --allow-duplicates goes on without it"
+                    + "of idle groups, or it is another cluster or store; --allow-duplicates continues without it"
             )
         }
     }
