@@ -92,12 +92,12 @@ test-target: setup ## The tests of one target, built incrementally and unoptimis
 		--disable-build-manifest-caching
 	$(call TEST,.build-target/debug)
 
-.PHONY: demo-shop test-services bench-services
+.PHONY: demo-shop test-end-to-end bench-services
 demo-shop: build ## The shop of jobs/shop on three nodes, under load (SHOP='--kills 5' kills nodes and checks the books)
 	@scripts/demo-shop $(WEIR) $(SHOP)
 
-test-services: build test-broker ## Services and the specification's programs through the binary (FILTER=CircuitBreakers)
-	scripts/test-services $(WEIR) $(if $(FILTER),-k '$(FILTER)')
+test-end-to-end: build test-broker ## The tests that use the binary as a user does (FILTER=CircuitBreakers)
+	scripts/test-end-to-end $(WEIR) $(if $(FILTER),-k '$(FILTER)')
 
 bench-services: build ## Services against nginx, Node, etcd and Erlang (FILTER=requests for some rows)
 	@scripts/setup --bench-cluster
@@ -133,7 +133,7 @@ verify-full: verify-common $(PARTS:%=verify-part-%) ## All tests and all long ch
 
 verify-common: lint layers test
 	scripts/test-jobs $(WEIR)
-	scripts/test-services $(WEIR)
+	scripts/test-end-to-end $(WEIR)
 	scripts/check-released $(WEIR)
 	scripts/check-offers $(WEIR)
 	$(if $(WEIR_RELEASED),scripts/upgrade-cluster $(WEIR_RELEASED) $(WEIR))

@@ -1,4 +1,4 @@
-"""What the tests of services share. scripts/test-services names the binary in WEIR."""
+"""What the end-to-end tests share. scripts/test-end-to-end names the binary in WEIR."""
 import contextlib
 import os
 import pathlib
