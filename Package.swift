@@ -107,6 +107,7 @@ let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swif
 
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nio: [Target.Dependency] = [nioCore, .product(name: "NIOPosix", package: "swift-nio")]
+let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
 let http1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let httpTypes = Target.Dependency.product(name: "HTTPTypes", package: "swift-http-types")
 let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
@@ -377,7 +378,7 @@ let testTargets: [Target] = [
         "ActorSimulationTests",
         ["ActorSimulation", "ActorsCore", "DataCore", "Engine", "FluentSyntax", "CoreTypes"]
     ),
-    tests("ServingCoreTests", ["ServingCore", "Engine", "FluentSyntax", "CoreTypes"]),
+    tests("ServingCoreTests", ["ServingCore", "Engine", "FluentSyntax", "CoreTypes", nioCore, nioEmbedded, http1]),
     tests(
         "EventualTests",
         ["EventualCore", "EventualService", "Engine", "FluentSyntax", "CoreTypes", "Environment", "Simulation"]
@@ -387,7 +388,7 @@ let testTargets: [Target] = [
         "ClusterServiceTests",
         [
             "ClusterService", "ClusterMessages", "RaftCore", "GossipCore", "ClusterCore", "RaftKV", "CoreTypes",
-            "Credentials", "Environment", "Platform", .product(name: "NIOEmbedded", package: "swift-nio"),
+            "Credentials", "Environment", "Platform", nioEmbedded,
         ] + nio
     ),
     tests("LinearizabilityTests", ["Linearizability", "CoreTypes"]),
@@ -453,7 +454,7 @@ let testTargets: [Target] = [
         "SecureChannelsTests",
         [
             "SecureChannels", "Credentials", "CredentialsTestKit", "CoreTypes",
-            .product(name: "NIOEmbedded", package: "swift-nio"),
+            nioEmbedded,
         ] + nio
     ),
     tests(
@@ -506,7 +507,7 @@ let testTargets: [Target] = [
         [
             "ControlAPI", "ClusterService", "ConnectorCatalog", "CoreTypes", "JobManagement", "Platform",
             "ProgramRuntime", "ClusterCore", "RaftKV", httpTypes, http1, "APIClient", "NodeRuntime", "ServingService",
-            .product(name: "NIOEmbedded", package: "swift-nio"),
+            nioEmbedded,
         ] + nio
     ),
     tests("ConnectorKitTests", ["ConnectorKit", "CoreTypes"]),

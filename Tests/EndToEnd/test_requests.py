@@ -120,6 +120,21 @@ class Requests(harness.WithDirectory):
         received = self.exchange("".join(f"GET {path} HTTP/1.1\r\n\r\n" for path in paths).encode())
         self.assertEqual(re.findall(rb"\r\n\r\n(\d+)", received), [b"5000050000", b"0", b"1"] * 200)
 
+    def test_simple_and_chunked_requests_share_a_connection(self):
+        simple = b"POST /echo HTTP/1.1\r\nContent-Length: 1\r\n\r\n"
+        chunked = b"POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n2\r\n0\r\n\r\n"
+        received = self.exchange(simple + b"1" + chunked + simple + b"3")
+        self.assertEqual(re.findall(rb"\r\n\r\n(\d)", received), [b"1", b"2", b"3"])
+
+    def test_a_request_may_be_split_at_any_byte(self):
+        sent = b"POST /echo HTTP/1.1\r\nContent-Length: 1\r\n\r\n7"
+        for place in range(1, len(sent)):
+            with serving.connect(self.web) as connection:
+                connection.sendall(sent + sent[:place])
+                first = connection.recv(1_000)
+                connection.sendall(sent[place:])
+                self.assertEqual((first[-5:], connection.recv(1_000)[-5:]), (b"\r\n\r\n7",) * 2, place)
+
     def test_ambiguous_framing_is_refused_and_smuggles_nothing(self):
         for length in (b"0\r\nContent-Length: 25", b"4\r\nTransfer-Encoding: chunked", b"+1"):
             framing = b"Content-Length: " + length

@@ -2,7 +2,7 @@ import Engine
 import FluentSyntax
 import ServingCore
 
-/// Reads the input as a message of another node, and as the target and body of an HTTP request.
+/// Reads the input as a message of another node, as an HTTP request, and as the target and body of one.
 ///
 /// Nothing may trap, and a message must survive its encoding.
 @_cdecl("LLVMFuzzerTestOneInput")
@@ -17,6 +17,9 @@ public func fuzzServices(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
             .call(id: 1, RemoteCall(service: "a", operation: "b", arguments: []), deadline: 9, graceEnd: 0),
             at: 0
         )
+    }
+    if let request = unsafe SimpleRequest(Bytes(start: bytes, count: count), limit: .max) {
+        precondition(request.byteCount <= count, "a request is within its input")
     }
     let text = String(decoding: input, as: UTF8.self)
     let routes = ["/", "/a/:b", "/a/b/*", text].compactMap { try? RoutePattern($0) }

@@ -182,16 +182,19 @@ package final class TransientSystem: Sendable {
     /// A task with more bytes to decode starts on a thread of the lanes.
     private static let briefTaskBytes = 16 << 10
 
-    /// Starts a task, on the caller's thread if a lane is free; its origin receives the result.
-    package func start(_ task: TaskRequest) {
+    /// Starts tasks, on the caller's thread if a lane is free; their origins receive the results.
+    package func start(_ tasks: [TaskRequest]) {
         var isClosed = false
         let add = { (state: inout LaneBoard.State) in
             isClosed = state.isClosed
-            if !isClosed { state.schedule.add(task) }
+            if !isClosed { state.schedule.add(tasks) }
         }
-        if task.byteCount <= Self.briefTaskBytes { self.runBriefly(add) } else { self.summoning(add) }
-        if isClosed { task.origin.finish(TaskResult(.notStarted)) }
+        let isBrief = tasks.allSatisfy { $0.byteCount <= Self.briefTaskBytes }
+        if isBrief { self.runBriefly(add) } else { self.summoning(add) }
+        if isClosed { for task in tasks { task.origin.finish(TaskResult(.notStarted)) } }
     }
+
+    package func start(_ task: TaskRequest) { self.start([task]) }
 
     /// Wakes a thread even if another one is at work, because that one may be in a long clause.
     private func summoning(_ add: (inout LaneBoard.State) -> Void) {

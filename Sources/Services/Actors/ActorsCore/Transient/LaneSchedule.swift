@@ -121,7 +121,7 @@ package struct LaneSchedule: Sendable {
         for place in self.lanes.indices where lane == nil || place == lane { self.lanes[place].inputs.append(input) }
     }
 
-    package mutating func add(_ task: TaskRequest) { self.newTasks.append(task) }
+    package mutating func add(_ tasks: [TaskRequest]) { self.newTasks.append(contentsOf: tasks) }
 
     package mutating func add(_ outcome: CallOutcome, ticket: Int64, to lane: Int) {
         self.lanes[lane].events.append(.completed(ticket: ticket, outcome))
@@ -150,9 +150,9 @@ package struct LaneSchedule: Sendable {
             (self.next, self.takenCount) = (lane + 1, self.takenCount + 1)
             self.roundCount += 1
             var events = exchange(&self.lanes[lane].events, with: [])
-            for _ in 0..<(self.knowsHomes ? min(self.newTasks.count, Self.tasksPerRound) : 0) {
-                events.append(.start(self.newTasks.removeFirst()))
-            }
+            let taskCount = self.knowsHomes ? min(self.newTasks.count, Self.tasksPerRound) : 0
+            if taskCount > 0 { events.reserveCapacity(events.count + taskCount) }
+            for _ in 0..<taskCount { events.append(.start(self.newTasks.removeFirst())) }
             return Round(
                 lane: lane,
                 inputs: exchange(&self.lanes[lane].inputs, with: []),

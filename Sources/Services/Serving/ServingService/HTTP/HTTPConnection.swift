@@ -1,3 +1,4 @@
+internal import ActorService
 internal import DequeModule
 internal import Engine
 internal import NIOCore
@@ -21,7 +22,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     let loop: any EventLoop
     let client: String
+    var date = ResponseWriter.DateLine()
     private let listener: HTTPListener
+    private let batch: TaskBatch
     private let limits: ServiceDefinition.Limits
     private var context: ChannelHandlerContext?
 
@@ -47,6 +50,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     private var hasPartialHead = false
     private var isAdvancing = false
     private var wantsRead = false
+    private var needsFlush = false
 
     private static let idleTimeout = TimeAmount.seconds(120)
     private static let headTimeout = TimeAmount.seconds(10)
@@ -60,8 +64,14 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Smaller bodies and responses are not charged, so large ones cannot crowd them out.
     private static let unchargedBytes = 16 << 10
 
-    init(_ channel: any Channel, of listener: HTTPListener, limits: ServiceDefinition.Limits, isAdmitted: Bool) {
-        (self.loop, self.listener, self.limits) = (channel.eventLoop, listener, limits)
+    init(
+        _ channel: any Channel,
+        of listener: HTTPListener,
+        batch: TaskBatch,
+        limits: ServiceDefinition.Limits,
+        isAdmitted: Bool
+    ) {
+        (self.loop, self.listener, self.batch, self.limits) = (channel.eventLoop, listener, batch, limits)
         self.client = channel.remoteAddress?.ipAddress ?? ""
         if !isAdmitted { self.refuse(503, "the service has \(limits.connections) connections; try again later") }
     }
@@ -96,11 +106,17 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
             self.reading?.body.append(contentsOf: bytes.readableBytesView)
         case .end:
             guard let (head, body) = self.reading.take() else { return }
-            self.queue.append(.request(head, body: body))
-            // The next request gets a timeout of its own.
-            self.phase = .handler
-            self.advance()
+            self.receive(head, body: body)
         }
+    }
+
+    /// Takes a whole request that is within the limits; it starts when the read is complete.
+    func receive(_ head: HTTPRequestHead, body: [UInt8]) {
+        (self.isInRead, self.hasSeenPart) = (true, true)
+        guard !self.ignoresInput else { return }
+        self.queue.append(.request(head, body: body))
+        // The next request gets a timeout of its own.
+        self.phase = .handler
     }
 
     private func begin(_ head: HTTPRequestHead) {
@@ -177,18 +193,22 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
                 self.listener.dispatch(exchange, body: body)
             case .refusal(let status, let message):
                 self.listener.noteRefusal(status: status)
-                self.write(
-                    ResponseWriter.buffer(.error(status, message), framing: .init(keepsAlive: false, isHead: false))
-                )
+                let framing = ResponseWriter.Framing(keepsAlive: false, isHead: false)
+                self.write(ResponseWriter.buffer(.error(status, message), framing: framing, date: &self.date))
                 self.closeOutput()
             }
         }
         self.isAdvancing = false
         guard !self.isInRead else { return }
-        context.flush()
+        if exchange(&self.needsFlush, with: false) { context.flush() }
         if self.wantsRead { self.read(context: context) }
         if self.isInputClosed, self.current == nil, self.queue.isEmpty { self.closeOutput() }
         self.enter(self.currentPhase)
+    }
+
+    /// Starts the task of the current request; pipelined requests do not wait for a batch, so they share a write.
+    func start(_ task: consuming TaskRequest, in system: TransientSystem) {
+        if self.queue.isEmpty { self.batch.add(task, to: system) } else { system.start(task) }
     }
 
     /// Whether a response of this size may be buffered for the client.
@@ -198,6 +218,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     func write(_ buffer: NIOCore.ByteBuffer, sent: (@Sendable (Bool) -> Void)? = nil) {
         guard let context = self.context, !self.isOutputClosed else { return sent?(false) ?? () }
         let count = buffer.readableBytes
+        self.needsFlush = true
         guard count > Self.unchargedBytes || sent != nil else {
             return context.write(self.wrapOutboundOut(buffer), promise: nil)
         }

@@ -66,8 +66,9 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
         }
         let deadline = self.startedAt / 1_000_000 + instance.definition.limits.timeoutMilliseconds
         let entry = instance.definition.requestEntry
-        instance.system.start(
-            TaskRequest(entry: entry, .http(request), deadline: deadline, trace: self.span?.context, origin: self)
+        self.connection.start(
+            TaskRequest(entry: entry, .http(request), deadline: deadline, trace: self.span?.context, origin: self),
+            in: instance.system
         )
     }
 
@@ -170,10 +171,9 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
     func end() { self.connection.end(keepsAlive: self.framing.keepsAlive) }
 
     private func buffer(of given: OutgoingResponse) -> NIOCore.ByteBuffer {
-        guard let span = self.span else { return ResponseWriter.buffer(given, framing: self.framing) }
         var response = given
-        response.headers.append(("traceparent", span.context.traceparent))
-        return ResponseWriter.buffer(response, framing: self.framing)
+        if let span = self.span { response.headers.append(("traceparent", span.context.traceparent)) }
+        return ResponseWriter.buffer(response, framing: self.framing, date: &self.connection.date)
     }
 
     private func record(status: Int, failure: String?) {

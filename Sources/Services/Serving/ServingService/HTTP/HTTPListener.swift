@@ -1,7 +1,6 @@
 internal import Engine
 internal import Glibc
 internal import NIOCore
-internal import NIOHTTP1
 internal import NIOPosix
 internal import SecureChannels
 internal import Synchronization
@@ -24,6 +23,9 @@ final class HTTPListener: Sendable {
         var sockets: [any Channel] = []
         var connections: [ObjectIdentifier: any Channel] = [:]
 
+        /// One for each event loop.
+        var batches: [ObjectIdentifier: TaskBatch] = [:]
+
         /// At most one for each connection.
         var parked: [@Sendable () -> Void] = []
         var isClosed = false
@@ -35,7 +37,6 @@ final class HTTPListener: Sendable {
 
     /// The bytes of large request bodies and responses that all connections together may hold.
     private static let bufferLimit = 256 << 20
-    private static let headerCountLimit = 100
 
     init(host: String, limits: ServiceDefinition.Limits) {
         self.host = host
@@ -78,20 +79,17 @@ final class HTTPListener: Sendable {
 
     private func accept(_ channel: any Channel) throws {
         let id = ObjectIdentifier(channel)
-        let (limits, tls, isAdmitted) = self.state.withLock { state in
+        let (limits, tls, batch, isAdmitted) = self.state.withLock { state in
             let isAdmitted = !state.isClosed && state.connections.count < state.limits.connections
             if isAdmitted { state.connections[id] = channel }
-            return (state.limits, state.tls, isAdmitted)
+            let batch = state.batches[ObjectIdentifier(channel.eventLoop)] ?? TaskBatch(on: channel.eventLoop)
+            state.batches[ObjectIdentifier(channel.eventLoop)] = batch
+            return (state.limits, state.tls, batch, isAdmitted)
         }
         channel.closeFuture.whenComplete { _ in self.state.withLock { $0.connections[id] = nil } }
-        var configuration = NIOHTTPDecoderLimitConfiguration()
-        (configuration.maxHeaderFieldSize, configuration.maxHeaderListSize) = (limits.headerBytes, limits.headerBytes)
-        configuration.maxHeaderFieldCount = Self.headerCountLimit
         try tls?.secureServer(channel)
-        try channel.pipeline.syncOperations.addHandlers(
-            ByteToMessageHandler(HTTPRequestDecoder(limitConfiguration: configuration)),
-            HTTPConnection(channel, of: self, limits: limits, isAdmitted: isAdmitted)
-        )
+        let connection = HTTPConnection(channel, of: self, batch: batch, limits: limits, isAdmitted: isAdmitted)
+        try channel.pipeline.syncOperations.addHandlers(SimpleRequestDecoder(connection, limits: limits), connection)
     }
 
     /// Starts a request, refuses it, or lets it wait for the next version of the service; called on its event loop.

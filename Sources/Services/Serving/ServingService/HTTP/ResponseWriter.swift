@@ -2,8 +2,8 @@ internal import Engine
 internal import FoundationEssentials
 internal import NIOCore
 internal import NIOHTTP1
-internal import NIOPosix
 internal import Platform
+internal import Synchronization
 internal import WireFormat
 
 /// Serializes responses; a head and its body share one buffer, and so one system call.
@@ -19,16 +19,28 @@ enum ResponseWriter {
         var contentLength: Int?
     }
 
-    /// The `Date` header, which is formatted once a second on each thread.
-    private final class DateCache {
-        var second: Int64 = 0
-        var line = ""
+    /// The `Date` header, which is formatted once a second.
+    struct DateLine {
+        private var second: Int64 = 0
+        private var line: String = ""
+
+        private static let newest = Mutex(DateLine())
+
+        fileprivate mutating func current() -> String {
+            let second = SystemWallClock().millisecondsSince1970 / 1_000
+            guard self.second != second else { return self.line }
+            self = Self.newest.withLock { newest in
+                if newest.second != second {
+                    newest.second = second
+                    newest.line = "Date: \(Date(timeIntervalSince1970: Double(second)).httpText)\r\n"
+                }
+                return newest
+            }
+            return self.line
+        }
     }
 
-    // SAFETY: Each thread has its own value.
-    nonisolated(unsafe) private static let dates = ThreadSpecificVariable<DateCache>()
-
-    static func buffer(_ response: OutgoingResponse, framing: Framing) -> NIOCore.ByteBuffer {
+    static func buffer(_ response: OutgoingResponse, framing: Framing, date: inout DateLine) -> NIOCore.ByteBuffer {
         let (bytes, type): ([UInt8], StaticString?) =
             switch response.body {
             case .text(let bytes):
@@ -47,7 +59,7 @@ enum ResponseWriter {
                 "HTTP/1.1 \(response.status) \(HTTPResponseStatus(statusCode: response.status).reasonPhrase)\r\n"
             )
         }
-        buffer.writeString(self.dateLine)
+        buffer.writeString(date.current())
         var hasType = false
         for (name, value) in response.headers {
             hasType = hasType || name.lowercased() == "content-type"
@@ -67,15 +79,6 @@ enum ResponseWriter {
         buffer.writeStaticString("\r\n")
         if mayHaveBody, !framing.isHead { buffer.writeBytes(bytes) }
         return buffer
-    }
-
-    private static var dateLine: String {
-        let cache = unsafe self.dates.currentValue ?? DateCache()
-        let second = SystemWallClock().millisecondsSince1970 / 1_000
-        guard cache.second != second else { return cache.line }
-        (cache.second, cache.line) = (second, "Date: \(Date(timeIntervalSince1970: Double(second)).httpText)\r\n")
-        unsafe self.dates.currentValue = cache
-        return cache.line
     }
 }
 

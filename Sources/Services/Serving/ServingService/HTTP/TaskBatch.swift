@@ -1,0 +1,33 @@
+internal import ActorService
+internal import Engine
+internal import NIOCore
+
+/// Starts the requests that an event loop has read from several sockets in one round of a lane.
+///
+/// The locks and clocks of a round are then paid once, and the responses leave in a burst that wakes a client once.
+///
+/// SAFETY: Only its event loop uses it.
+final class TaskBatch: @unchecked Sendable {
+    private let loop: any EventLoop
+    private var system: TransientSystem?
+
+    /// At most one for each connection of the loop.
+    private var tasks: [TaskRequest] = []
+
+    init(on loop: any EventLoop) { self.loop = loop }
+
+    /// Starts the task after the loop has read all sockets that are ready.
+    func add(_ task: consuming TaskRequest, to system: TransientSystem) {
+        if self.system == nil {
+            self.system = system
+            self.loop.execute { self.start() }
+        }
+        if self.system === system { self.tasks.append(task) } else { system.start(task) }
+    }
+
+    private func start() {
+        var tasks: [TaskRequest] = []
+        tasks.reserveCapacity(self.tasks.count)
+        self.system.take()?.start(exchange(&self.tasks, with: tasks))
+    }
+}
