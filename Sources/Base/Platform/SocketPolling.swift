@@ -2,16 +2,24 @@ private import Glibc
 
 /// Waits for a TCP socket without sleeping.
 package enum SocketPolling {
-    /// Returns whether the socket became readable in time; other threads may use the processor meanwhile.
-    package static func waitUntilReadable(_ descriptor: Int32, nanoseconds: Int64) -> Bool {
-        let clock = SystemMonotonicClock()
-        let end = clock.nanoseconds + nanoseconds
+    /// Reads what arrives before the monotonic time `end`; other threads may use the processor meanwhile.
+    ///
+    /// - Returns: The number of bytes, or 0 after a timeout, an error or the end of the input.
+    package static func receive(
+        from descriptor: Int32,
+        into buffer: UnsafeMutableRawBufferPointer,
+        consumes: Bool,
+        until end: Int64
+    ) -> Int {
+        // Unlike recv, poll does not take the lock of the socket, which would delay the arriving packet.
         var entry = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
         while unsafe poll(&entry, 1, 0) <= 0 {
-            guard clock.nanoseconds < end else { return false }
+            guard SystemMonotonicClock().nanoseconds < end else { return 0 }
             sched_yield()
         }
-        return true
+        guard entry.revents == POLLIN else { return 0 }
+        let flags = Int32(MSG_DONTWAIT) | (consumes ? 0 : Int32(MSG_PEEK))
+        return max(0, unsafe recv(descriptor, buffer.baseAddress, buffer.count, flags))
     }
 
     /// Lets the kernel acknowledge only every second message, until the connection is next idle.

@@ -12,6 +12,10 @@ package struct BusyWaitPolicy: Sendable {
     /// After each failure, twice as many messages pass without polling, up to this number.
     private static let pauseLimit = 1_024
 
+    /// The number of consecutive messages that are read without a pass of the event loop.
+    private static let consumedLimit = 7
+
+    private var consumedCount = 0
     private var lastArrival = Int64.min / 2
     private var remainingPause = 0
     private var nextPause = 1
@@ -26,7 +30,13 @@ package struct BusyWaitPolicy: Sendable {
         return false
     }
 
-    package mutating func finishPoll(hasMessage: Bool) {
+    /// Whether the next poll may read the message; otherwise the event loop does, and serves its other sockets too.
+    package var mayConsume: Bool { self.consumedCount < Self.consumedLimit }
+
+    /// A poll that took too long has failed even if it found a message, because it lost its processor.
+    package mutating func finishPoll(hasMessage found: Bool, nanoseconds: Int64) {
+        self.consumedCount = found && self.mayConsume ? self.consumedCount + 1 : 0
+        let hasMessage = found && nanoseconds <= 2 * Self.limitNanoseconds
         if !hasMessage { self.remainingPause = self.nextPause }
         self.nextPause = hasMessage ? max(self.nextPause - 1, 1) : min(2 * self.nextPause, Self.pauseLimit)
     }

@@ -237,7 +237,7 @@ final class InboundConnection: ChannelInboundHandler {
     /// What came together with something that was refused isn't looked at.
     private var isRefused = false
     private var address = "somebody"
-    private var busyWait = BusyWaitPolicy()
+    private let poller = ConnectionPoller()
 
     init(node: ClusterNode, isSecure: Bool) {
         self.node = node
@@ -322,22 +322,7 @@ final class InboundConnection: ChannelInboundHandler {
             node.flushLinks()
             return exchange(&node.expectsNextMessage, with: false)
         }
-        guard expectsMessage, self.busyWait.shouldPoll(afterMessageAt: SystemMonotonicClock().nanoseconds) else {
-            return
-        }
-        // The response has been queued on the event loop, and is sent first.
-        context.eventLoop.assumeIsolated().execute { [channel = context.channel] in self.poll(channel) }
-    }
-
-    private func poll(_ channel: any Channel) {
-        guard channel.isActive else { return }
-        let hasMessage = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
-            of: NIOBSDSocket.Handle.self
-        ) {
-            SocketPolling.delayAcknowledgements(of: $0)
-            return SocketPolling.waitUntilReadable($0, nanoseconds: BusyWaitPolicy.limitNanoseconds)
-        }
-        self.busyWait.finishPoll(hasMessage: hasMessage == true)
+        if expectsMessage { self.poller.expectMessage(on: context.channel) }
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {

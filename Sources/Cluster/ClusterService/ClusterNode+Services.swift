@@ -37,6 +37,11 @@ extension ClusterNode {
         self.loop.execute { self.assumeIsolated { action($0) } }
     }
 
+    /// Like ``post(_:)``, but runs `action` at once if the caller is on the event loop.
+    package nonisolated func runOrPost(_ action: @escaping @Sendable (isolated ClusterNode) -> Void) {
+        if self.loop.inEventLoop { self.assumeIsolated(action) } else { self.post(action) }
+    }
+
     // MARK: Groups
 
     func tellService(of host: ReplicaHost) {

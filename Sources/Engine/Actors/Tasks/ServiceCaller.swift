@@ -105,13 +105,14 @@ package struct ServiceCaller {
         let (service, operation): (String, String)
         let list: Value
         do throws(EvaluationError.Code) {
-            let parts = try self.name(arguments[0], for: .remoteCall).split(separator: "/", maxSplits: 1)
+            let parts = try self.name(arguments[0], for: .remoteCall).utf8
+                .split(separator: UInt8(ascii: "/"), maxSplits: 1).map { String(Substring($0)) }
             guard parts.count == 2 || (parts.count == 1 && arguments.count > 1 && arguments[1].isText) else {
                 let reason = "it needs a service and an operation, as in (remote-call \"payment-api/charge\" order)"
                 throw .invalidArgument(operation: Builtin.remoteCall.name, reason: reason)
             }
-            service = String(parts[0])
-            operation = parts.count == 2 ? String(parts[1]) : arguments[1].text.string
+            service = parts[0]
+            operation = parts.count == 2 ? parts[1] : arguments[1].text.string
             list = try arena.list(Array(arguments.dropFirst(parts.count == 2 ? 1 : 2)))
         } catch {
             throw EvaluationError(error, at: range)

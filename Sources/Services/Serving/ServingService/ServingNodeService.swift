@@ -37,7 +37,7 @@ package final class ServingNodeService: NodeService {
         builtins: @escaping ServiceHost.Builtins
     ) {
         let transmit: CallDispatcher.Transmit = { message, number, isWanted in
-            node.post { node in
+            node.runOrPost { node in
                 if let id = node.directory.nodes[number]?.id, isWanted() { node.tell(message, to: id, of: .serving) }
             }
         }

@@ -1,0 +1,48 @@
+import ClusterCore
+import NIOCore
+import Platform
+
+/// Waits for the next message of a connection without sleeping, if ``BusyWaitPolicy`` allows it.
+///
+/// It reads the socket itself, which spares the message a pass through the selector.
+///
+/// Isolation: the event loop of its channel.
+final class ConnectionPoller {
+    private var policy = BusyWaitPolicy()
+    private var descriptor: NIOBSDSocket.Handle?
+    private var buffer = ByteBuffer()
+
+    /// The event loop reads whatever exceeds this.
+    private static let readBytesLimit: Int = 2 << 10
+
+    /// Polls after the tasks that the event loop has queued, because a response may be among them.
+    func expectMessage(on channel: any Channel) {
+        guard self.policy.shouldPoll(afterMessageAt: SystemMonotonicClock().nanoseconds) else { return }
+        channel.eventLoop.assumeIsolated().execute { self.poll(channel) }
+    }
+
+    private func poll(_ channel: any Channel) {
+        // An active channel has not closed its descriptor.
+        guard channel.isActive, let descriptor = self.descriptor(of: channel) else { return }
+        let (clock, consumes) = (SystemMonotonicClock(), self.policy.mayConsume)
+        let start = clock.nanoseconds
+        if !consumes { SocketPolling.delayAcknowledgements(of: descriptor) }
+        self.buffer.clear()
+        let count = unsafe self.buffer.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.readBytesLimit) { space in
+            let end = start + BusyWaitPolicy.limitNanoseconds
+            return unsafe SocketPolling.receive(from: descriptor, into: space, consumes: consumes, until: end)
+        }
+        self.policy.finishPoll(hasMessage: count > 0, nanoseconds: clock.nanoseconds - start)
+        guard consumes, count > 0 else { return }
+        channel.pipeline.syncOperations.fireChannelRead(NIOAny(self.buffer))
+        channel.pipeline.syncOperations.fireChannelReadComplete()
+    }
+
+    /// Asking the channel takes as long as a system call.
+    private func descriptor(of channel: any Channel) -> NIOBSDSocket.Handle? {
+        self.descriptor =
+            self.descriptor
+            ?? (try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) { $0 })
+        return self.descriptor
+    }
+}
