@@ -72,7 +72,7 @@ package struct EventualCalls: ~Copyable {
 
     /// The usual case of `get`; nil if the general path must decide.
     @inline(__always)
-    private mutating func plainValue(of key: Value, _ handle: EventualHandle, in arena: inout Arena) -> Value? {
+    mutating func plainValue(of key: Value, _ handle: EventualHandle, in arena: inout Arena) -> Value? {
         self.buffer.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
         self.copy.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
         guard self.deferred == nil, (try? ValueCodec.encodeKey(key, into: &self.buffer)) != nil,

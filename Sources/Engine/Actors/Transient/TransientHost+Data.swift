@@ -134,6 +134,14 @@ extension TransientHost {
     }
 
     @inline(never)
+    mutating func localValue(of key: Value, in handle: Value, arena: inout Arena) -> Value? {
+        guard handle.dataForm == .map, self.transaction.depth == 0, handle.bits < self.eventualHandles.count,
+            let opened = self.eventualHandles[Int(handle.bits)]
+        else { return nil }
+        return self.eventual.plainValue(of: key, opened, in: &arena)
+    }
+
+    @inline(never)
     private mutating func openEventual(_ value: Value, at range: SourceRange) throws(EvaluationError) -> EventualHandle?
     {
         guard let collection = self.base.dataReference(value)?.eventual else { return nil }

@@ -72,7 +72,19 @@ extension Machine where Host: ~Copyable {
     @inline(__always)
     mutating func perform(_ i: Instruction, _ registers: Registers) throws(Code) -> Value {
         guard let builtin = Builtin(rawValue: i.c) else { preconditionFailure("the compiler writes builtins only") }
-        return try self.perform(builtin, registers.slice(i.b, Int(i.extra)))
+        let arguments = registers.slice(i.b, Int(i.extra))
+        // Routing these calls would take longer than performing them.
+        if builtin == .modulo, arguments.count == 2, arguments[0].has(.integer), arguments[1].has(.integer),
+            arguments[0].integer >= 0, arguments[1].integer > 0
+        {
+            return Value(arguments[0].integer % arguments[1].integer)
+        }
+        if builtin == .get, arguments.count >= 2, arguments[0].has(.handle), !arguments[1].has(.stream),
+            let value = self.host.localValue(of: arguments[1], in: arguments[0], arena: &self.workspace.arena)
+        {
+            return value
+        }
+        return try self.perform(builtin, arguments)
     }
 
     mutating func perform(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {

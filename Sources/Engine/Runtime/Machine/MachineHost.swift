@@ -45,6 +45,9 @@ package protocol MachineHost: ~Copyable {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value
 
+    /// The result of `get` on a handle, if the host has it at once; nil leaves the call to ``perform(_:_:at:in:)``.
+    mutating func localValue(of key: Value, in handle: Value, arena: inout Arena) -> Value?
+
     /// Makes a `.handle` for a source or sink that an expression describes.
     mutating func makeConnector(
         _ call: ConnectorEvaluation,
@@ -99,6 +102,8 @@ package struct PairCursorReference {
 }
 
 extension MachineHost where Self: ~Copyable {
+    package mutating func localValue(of key: Value, in handle: Value, arena: inout Arena) -> Value? { nil }
+
     package var pairCursor: PairCursorReference? { nil }
 
     package mutating func isSuspending(after code: EvaluationError.Code) -> Bool { false }

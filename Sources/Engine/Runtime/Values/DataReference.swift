@@ -52,10 +52,26 @@ package struct DataReference: Hashable, Sendable {
 extension Value {
     /// The handle of a ``DataReference``: it has its form, so that messages can name it.
     package init(_ form: DataForm, handle: Int) {
-        let place = DataForm.allCases.firstIndex(of: form) ?? 0
-        self.init(.handle, bits: UInt64(handle), count: place + 1)
+        let tag =
+            switch form {
+            case .map: 1
+            case .queue: 2
+            case .lock: 3
+            case .counter: 4
+            case .set: 5
+            }
+        self.init(.handle, bits: UInt64(handle), count: tag)
     }
 
     /// Nil for other handles, and other values.
-    package var dataForm: DataForm? { self.has(.handle) && self.count > 0 ? DataForm.allCases[self.count - 1] : nil }
+    package var dataForm: DataForm? {
+        switch self.has(.handle) ? self.count : 0 {
+        case 1: .map
+        case 2: .queue
+        case 3: .lock
+        case 4: .counter
+        case 5: .set
+        default: nil
+        }
+    }
 }

@@ -149,8 +149,7 @@ package struct EventualReplica: Sendable {
     }
 
     /// See ``EventualStore/copyValue(of:in:to:)``.
-    package func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
-        let hash = ValueCodec.hash(key)
+    func copyValue(of key: Bytes, hash: UInt64, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
         let bucket = HashedKey.bucket(of: hash)
         guard self.isOwner(self.node, of: bucket, in: collection),
             let position = self.collections[collection].position(of: bucket)

@@ -48,8 +48,9 @@ package final class LocalEventualStore: EventualStore {
         }
     }
 
-    struct State {
-        var replica: EventualReplica
+    struct State: ~Copyable {
+        var replica: EventualReplica { didSet { self.cache.removeAll() } }
+        var cache = ReadCache()
         var inputs: [EventualReplica.Input] = []
         var inputBytes = 0
         var lastRequest: UInt64
@@ -62,6 +63,10 @@ package final class LocalEventualStore: EventualStore {
         /// The error of every write while the disk refuses records.
         var failure: EvaluationError.Code?
         var isClosed = false
+
+        mutating func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
+            self.cache.copyValue(of: key, in: collection, from: self.replica, to: &buffer)
+        }
 
         mutating func submit(_ operation: EventualReplica.Operation, in collection: Int) -> UInt64 {
             self.lastRequest += 1
@@ -165,7 +170,7 @@ package final class LocalEventualStore: EventualStore {
     }
 
     package func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
-        self.state.withLock { $0.replica.copyValue(of: key, in: collection, to: &buffer) }
+        self.state.withLock { $0.copyValue(of: key, in: collection, to: &buffer) }
     }
 
     package func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code) {
