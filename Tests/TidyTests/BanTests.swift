@@ -7,8 +7,7 @@ import Testing
         let pattern = try Regex(ban.pattern)
 
         for file in try SourceFile.swift(in: ban.folders) where !ban.except.contains(where: file.path.hasPrefix) {
-            for line in file.lines where line.code.contains(ban.text) && !line.isAllowed && line.code.contains(pattern)
-            {
+            for line in file.lines where line.code.has(ban.text) && !line.isAllowed && line.code.contains(pattern) {
                 Issue.record("\(line): '\(ban.pattern)' is banned here; use \(ban.instead)")
             }
         }
@@ -51,6 +50,6 @@ import Testing
     }
 
     private static func isUnchecked(_ code: String) -> Bool {
-        code.contains("@unchecked Sendable") || code.contains("nonisolated(unsafe)")
+        code.has("@unchecked Sendable") || code.has("nonisolated(unsafe)")
     }
 }

@@ -6,18 +6,21 @@ struct FunctionSpan: Equatable {
 
     /// The functions and initialisers of a file, inner ones too.
     static func all(in file: SourceFile) -> [FunctionSpan] {
-        file.lines.indices.compactMap { index in
-            guard let name = self.declaredName(file.lines[index].code) else { return nil }
+        let declaration =
+            /\ *(?:(?:@\w+(?:\([^)]*\))?|[a-z]+(?:\(\w+\))?) +)*(?:func +(`[^`]+`|[^ (<]+)|(init)\b|(deinit)\b)/
+        return file.lines.indices.compactMap { index in
+            guard let name = self.declaredName(file.lines[index].code, declaration) else { return nil }
             guard let last = self.lastLine(of: index, in: file.lines) else { return nil }
             return FunctionSpan(name: name, firstLine: index + 1, lineCount: last - index + 1)
         }
     }
 
-    private static func declaredName(_ code: String) -> String? {
-        guard code.contains("func ") || code.contains("init") else { return nil }
-        let declaration =
-            /^ *(?:(?:@\w+(?:\([^)]*\))?|[a-z]+(?:\(\w+\))?) +)*(?:func +(`[^`]+`|[^ (<]+)|(init)\b|(deinit)\b)/
-        guard let match = code.firstMatch(of: declaration) else { return nil }
+    private static func declaredName(
+        _ code: String,
+        _ declaration: Regex<(Substring, Substring?, Substring?, Substring?)>
+    ) -> String? {
+        guard code.has("func ") || code.has("init") else { return nil }
+        guard let match = code.prefixMatch(of: declaration) else { return nil }
         return (match.1 ?? match.2 ?? match.3).map(String.init)
     }
 

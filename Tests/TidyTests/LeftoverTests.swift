@@ -18,10 +18,10 @@ import Testing
 
     @Test func `every marker of unfinished work names an issue`() throws {
         for line in try SourceFile.swift(in: Self.folders).flatMap(\.lines) where !line.isAllowed {
-            if line.comment.contains("FIXME") {
+            if line.comment.has("FIXME") {
                 Issue.record("\(line): fix it now, or file an issue and name it in a marker to do it")
             }
-            if line.comment.contains("TODO"), !line.comment.contains(/TODO\(?#[0-9]+/) {
+            if line.comment.has("TODO"), !line.comment.contains(/TODO\(?#[0-9]+/) {
                 Issue.record("\(line): name the issue: #42")
             }
         }
@@ -54,12 +54,14 @@ import Testing
 
     @Test func `no file knows the machine it was written on`() throws {
         let pattern = /(?:^|[^\w.\/])\/(?:home|root|Users|work|tmp\/wt)\/\w/
+        let folders = ["home", "root", "Users", "work", "tmp/wt"].map { "/\($0)/" }
         let single = ["Package.swift", "Makefile", "README.md", "CONTRIBUTING.md", "ARCHITECTURE.md", ".ci/run"]
 
         for path in try SourceFile.paths(in: Self.written) + single.filter(SourceFile.exists) {
             guard let text = try SourceFile.text(of: path) else { continue }
-            for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated() {
-                guard line.contains("/"), line.contains(pattern), !line.contains("tidy:allow ") else { continue }
+            for (index, line) in text.lines.enumerated() {
+                guard folders.contains(where: line.has) else { continue }
+                guard line.contains(pattern), !line.contains("tidy:allow ") else { continue }
                 Issue.record("\(path):\(index + 1): a path of one machine; make it relative or a parameter")
             }
         }

@@ -7,6 +7,8 @@ import Testing
         "Wrapper",
     ]
 
+    static let declarations = ["struct ", "class ", "enum ", "actor ", "protocol ", "typealias "]
+
     /// Terms of the product.
     static let terms = ["JobManager"]
 
@@ -14,6 +16,7 @@ import Testing
         let declaration = /\b(?:struct|class|enum|actor|protocol|typealias) +([A-Z]\w*)/
 
         for line in try SourceFile.swift(in: ["Sources", "connectors", "Tests"]).flatMap(\.lines) {
+            guard Self.declarations.contains(where: line.code.has) else { continue }
             guard let name = line.code.firstMatch(of: declaration)?.1 else { continue }
             guard !line.isAllowed, !Self.terms.contains(String(name)) else { continue }
             let isBanned = Self.suffixes.contains { name.hasSuffix($0) } || name.hasPrefix("Abstract")

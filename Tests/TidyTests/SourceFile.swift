@@ -67,11 +67,11 @@ struct SourceFile: Sendable, CustomStringConvertible {
     init(path: String, text: String) {
         let source = SourceText(text)
         self.path = path
-        self.lines = text.split(separator: "\n", omittingEmptySubsequences: false).enumerated().map { offset, line in
+        self.lines = text.lines.enumerated().map { offset, line in
             SourceLine(
                 path: path,
                 number: offset + 1,
-                text: String(line),
+                text: line,
                 code: source.code.indices.contains(offset) ? source.code[offset] : "",
                 comment: source.comments.indices.contains(offset) ? source.comments[offset] : ""
             )
@@ -99,7 +99,7 @@ struct SourceLine: Sendable, CustomStringConvertible {
     var description: String { "\(self.path):\(self.number)" }
 
     /// Whether the line asks for an exception; the reason stands behind the marker.
-    var isAllowed: Bool { self.text.contains("tidy:allow ") }
+    var isAllowed: Bool { self.text.has("tidy:allow ") }
 
     /// Spaces in front.
     var indentation: Int { self.text.prefix { $0 == " " }.count }

@@ -11,27 +11,30 @@ struct SourceText {
     }
 
     /// For each line what is left without comments and contents of strings.
-    private(set) var code: [String] = [""]
+    private(set) var code: [String] = []
 
     /// For each line its comment, with the slashes.
-    private(set) var comments: [String] = [""]
+    private(set) var comments: [String] = []
 
-    private let characters: [Character]
+    private var characters: [Character] = []
     private var index = 0
     private var modes: [Mode] = [.code(parentheses: 0)]
 
     init(_ text: String) {
-        self.characters = Array(text)
-        while self.index < self.characters.count {
-            self.step()
-        }
+        for line in text.lines { self.add(line) }
+    }
+
+    private mutating func add(_ line: String) {
+        let isPlain = self.modes.count == 1 && !line.hasAny(of: "\"/`")
+        self.code.append(isPlain ? line : "")
+        self.comments.append("")
+        guard !isPlain else { return }
+        (self.characters, self.index) = (Array(line), 0)
+        while self.index < self.characters.count { self.step() }
+        while case .string(_, isMultiline: false) = self.modes[self.modes.count - 1] { self.modes.removeLast() }
     }
 
     private mutating func step() {
-        if self.characters[self.index].isNewline {
-            self.startLine()
-            return
-        }
         switch self.modes[self.modes.count - 1] {
         case .code(let parentheses): self.stepCode(parentheses)
         case .string(let hashes, let isMultiline): self.stepString(hashes, isMultiline)
@@ -39,27 +42,16 @@ struct SourceText {
         }
     }
 
-    private mutating func startLine() {
-        self.index += 1
-        self.code.append("")
-        self.comments.append("")
-        while case .string(_, isMultiline: false) = self.modes[self.modes.count - 1] {
-            self.modes.removeLast()
-        }
-    }
-
     private mutating func stepCode(_ parentheses: Int) {
         if self.starts(with: "//") {
-            while self.index < self.characters.count, !self.characters[self.index].isNewline {
-                self.takeComment()
-            }
+            self.comments[self.comments.count - 1] += String(self.characters[self.index...])
+            self.index = self.characters.count
         } else if self.starts(with: "/*") {
             self.modes.append(.blockComment(depth: 0))
         } else if self.characters[self.index] == "`" {
             repeat {
                 self.takeCode()
-            } while self.index < self.characters.count
-                && self.characters[self.index] != "`" && !self.characters[self.index].isNewline
+            } while self.index < self.characters.count && self.characters[self.index] != "`"
             if self.index < self.characters.count, self.characters[self.index] == "`" { self.takeCode() }
         } else if let hashes = self.hashesBeforeQuote {
             self.openString(hashes)
@@ -99,7 +91,7 @@ struct SourceText {
             self.code[self.code.count - 1] += "("
             self.modes.append(.code(parentheses: 0))
         } else if self.starts(with: "\\" + pounds), self.index + hashes + 1 < self.characters.count {
-            self.index += hashes + (self.characters[self.index + hashes + 1].isNewline ? 1 : 2)
+            self.index += hashes + 2
         } else if self.starts(with: end) {
             self.index += end.count
             self.code[self.code.count - 1] += "\""
@@ -144,6 +136,7 @@ struct SourceText {
     }
 
     private func starts(with text: String) -> Bool {
-        self.characters[self.index...].starts(with: text)
+        self.index < self.characters.count && self.characters[self.index] == text.first
+            && self.characters[self.index...].starts(with: text)
     }
 }
