@@ -81,8 +81,10 @@ endif
 # `swift test` would evaluate the manifests of all packages again before it started the tests.
 TEST = WEIR_TEST_DEPTH=$(DEPTH) scripts/run-tests $(1)/weirPackageTests.xctest '$(FILTER)'
 
-test: test-broker  ## The tests (FILTER='part of a sentence', DEPTH=10: ten times as many random ones)
+build-tests: setup
 	$(BUILD) --build-tests
+
+test: test-broker build-tests ## The tests (FILTER='part of a sentence', DEPTH=10: ten times as many random ones)
 	$(call TEST,$(RELEASE)/release)
 
 .PHONY: test-target
@@ -122,16 +124,21 @@ NIGHT_FUZZ := History Messages
 PARTS := 1 2 3 4 5
 PART ?= $(shell echo $$((0x$$(git rev-parse --short=7 HEAD 2>/dev/null || echo 0) % $(words $(PARTS)) + 1)))
 
-.PHONY: verify-full verify-common $(PARTS:%=verify-part-%)
+.PHONY: verify-full verify-binary build-tests $(PARTS:%=verify-part-%)
 .NOTPARALLEL:
-verify: verify-common verify-part-$(PART) ## What CI checks: all tests, and one part of the long checks (PART=1 to 5)
+# The checks of the binary mostly wait, so the tests are compiled meanwhile. `-o` keeps two builds from running at once.
+verify:          ## What CI checks: all tests, and one part of the long checks (PART=1 to 5)
+	@scripts/setup --lint --test-broker
+	@scripts/overlap 'lint layers' 'build $(if $(filter 1,$(PART)),simulator)'
+	@scripts/overlap build-tests '-o build -o simulator verify-binary verify-part-$(PART)'
+	@$(MAKE) --no-print-directory -o build-tests test
 	@echo 'verify: passed, with part $(PART) of the long checks'
 
-verify-full: verify-common $(PARTS:%=verify-part-%) ## All tests and all long checks
-	scripts/chaos-store $(WEIR)
+verify-full: lint layers test verify-binary $(PARTS:%=verify-part-%) ## All tests and all long checks
 	scripts/test-replacement $(WEIR)
+	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
 
-verify-common: lint layers test
+verify-binary: build test-broker
 	scripts/test-jobs $(WEIR)
 	scripts/test-end-to-end $(WEIR)
 	scripts/check-released $(WEIR)
@@ -142,8 +149,6 @@ verify-part-1: build simulator
 	scripts/simulate $(SIMULATE) --first 0 --seconds $(SIMULATED_SECONDS) --seeds 1000000
 	scripts/simulate $(SIMULATE) --first $$(date +%s%N) --seconds $(FRESH_SECONDS) --seeds 1000000
 	scripts/chaos-cluster $(WEIR) --nodes 5 --faults 10 --network auto
-	scripts/chaos-data $(WEIR) --faults 8
-	scripts/chaos-eventual $(WEIR) --faults 3
 
 verify-part-2: build
 	scripts/chaos-actors $(WEIR) --faults 5 --tokens 500 --hops 10 --network auto
@@ -167,8 +172,10 @@ verify-part-4: build test-broker
 	scripts/test-service-pages $(WEIR)
 	scripts/soak $(WEIR) --seconds 60
 
-verify-part-5:
-	@FUZZ_BUILD=debug FUZZ_SKIP='$(NIGHT_FUZZ)' $(MAKE) --no-print-directory fuzz
+verify-part-5: build
+	scripts/chaos-store $(WEIR)
+	scripts/chaos-data $(WEIR) --faults 8
+	scripts/chaos-eventual $(WEIR) --faults 3
 
 test-jobs: build ## The golden jobs with the release binary (NAME=word-count for one)
 	scripts/test-jobs $(WEIR) $(NAME)

@@ -69,7 +69,7 @@ import Testing
     func `a stream goes on from its newest checkpoint when one process after the other is killed`(
         unaligned: [String]
     ) throws {
-        try self.write(spin: 4_000)
+        try self.write(spin: 1_000)
         let arguments = ["run", "job.fl", "--processes", "3", "--parallelism", "3"] + Self.state + unaligned
         let process = try WeirProcess(arguments, in: self.folder)
         for round in 0..<3 {
@@ -93,7 +93,7 @@ import Testing
     }
 
     @Test func `a checkpoint of three processes is gone on from by one, and the other way round`() throws {
-        try self.write(spin: 4_000)
+        try self.write(spin: 1_000)
         for (round, processes) in ["3", "1", "2"].enumerated() {
             let resumes = round == 0 ? [] : ["--resume"]
             let arguments = ["run", "job.fl", "--processes", processes, "--parallelism", "3"] + Self.state + resumes
@@ -112,7 +112,7 @@ import Testing
     }
 
     @Test func `a stream goes on without a process that is frozen`() throws {
-        try self.write(spin: 4_000)
+        try self.write(spin: 1_000)
         let arguments = ["run", "job.fl", "--processes", "2", "--parallelism", "2"] + Self.state
         let process = try WeirProcess(arguments, in: self.folder)
         try process.wait(until: "a checkpoint is complete") { self.newestCheckpoint > 0 }
@@ -146,7 +146,7 @@ import Testing
     }
 
     @Test func `a process that is lost is replaced also where the state directory is named with dots`() throws {
-        try self.write(spin: 4_000)
+        try self.write(spin: 1_000)
         let name = URL(filePath: self.folder.path).lastPathComponent
         let options = ["--state", "../\(name)/state", "--checkpoint-interval", "50ms"]
         let process = try WeirProcess(

@@ -71,6 +71,7 @@ import Testing
         try process.wait(until: "a checkpoint is complete") { self.hasCheckpoint(self.folder) }
         process.send(SIGTERM)
         _ = try process.wait()
+        try self.folder.write(ShopEvents.program(), to: "job.fl")
 
         let outcome = try self.folder.run("--state", "state", "--resume")
 
