@@ -217,6 +217,7 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case counterValue
     case addMember
     case members
+    case clearTimer
 }
 
 extension Builtin {

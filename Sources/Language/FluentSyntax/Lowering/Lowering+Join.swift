@@ -163,12 +163,13 @@ extension Lowering {
         _ options: inout [JobForm.Option]
     ) -> Expression {
         let value = self.lower(option.value)
-        let names = ["from", "to", "name"]
+        let names = ["from", "to", "name", "nil-key"]
         guard names.contains(option.name) else {
             self.reportUnknownOption(option, of: "join", among: names, help: "write \(Self.joinUsage)")
             return value
         }
-        if option.name != "name", let constant = value.constant, !self.diagnostics.hasError(in: value.range),
+        if ["from", "to"].contains(option.name), let constant = value.constant,
+            !self.diagnostics.hasError(in: value.range),
             let problem = TimeSpan.offsetProblem(with: constant)
         {
             let message = ":\(option.name) \(problem)"

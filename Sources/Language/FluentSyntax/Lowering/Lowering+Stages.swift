@@ -74,7 +74,7 @@ extension Lowering {
                 self.reportUnknownOption(option, of: kind.rawValue, among: kind.optionNames, help: help)
                 continue
             }
-            if option.name != "name" { self.checkSpan(":" + option.name, value, atLeast: 1) }
+            if !["name", "nil-key"].contains(option.name) { self.checkSpan(":" + option.name, value, atLeast: 1) }
             options.append(JobForm.Option(name: ProcessorForm.stageOption(stage, option.name), value: value))
         }
         return written.map(\.name)
@@ -134,7 +134,7 @@ extension Lowering {
 
 extension Lowering.FunctionShape {
     fileprivate static let event = Self(counts: 1...1, usage: "(lambda (event) …)")
-    fileprivate static let timer = Self(counts: 1...1, usage: "(lambda (time) …)")
+    fileprivate static let timer = Self(counts: 1...2, usage: "(lambda (time) …)")
 }
 
 extension ProcessorForm.Stage.Kind {
@@ -150,7 +150,7 @@ extension ProcessorForm.Stage.Kind {
     fileprivate var optionNames: [String] {
         switch self {
         case .keyBy, .join: []
-        case .deduplicate: ["within", "name"]
+        case .deduplicate: ["within", "name", "nil-key"]
         case .process: ["ttl", "name"]
         }
     }
