@@ -74,7 +74,7 @@ struct FileFinder {
         }
         finder.noteAliases()
         try Self.checkAreWhole(unique)
-        return (unique, finder.remarks)
+        return (unique, finder.remarks + IncompleteOutput.warnings(about: unique.lazy.map(\.path)))
     }
 
     /// Why a pattern finds no file; nil where each finds one: it looks no further then.

@@ -1,0 +1,73 @@
+/// Finds the directories among the input of a job that hold incomplete output of another job.
+enum IncompleteOutput {
+    /// The most directories that get a warning of their own.
+    private static let warningLimit = 5
+
+    /// The start of `_SUCCESS`, which has the number of parts before their names.
+    private static let summaryBytes = 256
+
+    /// Returns a warning for each directory whose part files have no `_SUCCESS`, or are fewer than it counts.
+    static func warnings(about paths: some Sequence<String>) -> [String] {
+        var checked: Set<String> = []
+        var warnings: [String] = []
+        for path in paths {
+            let (parent, name) = self.split(path)
+            guard self.isPart(name) else { continue }
+            // A stream with :directories writes its parts one level below the directory that gets `_SUCCESS`.
+            let (outer, folder) = self.split(parent)
+            let isDated = OutputDirectory.streamPartEpoch(name) != nil && DatedDirectories.isName(folder)
+            let candidates = isDated ? [parent, outer] : [parent]
+            guard checked.insert(parent).inserted, let warning = self.warning(about: candidates) else { continue }
+            if !warnings.contains(warning) { warnings.append(warning) }
+            if warnings.count == self.warningLimit { break }
+        }
+        return warnings
+    }
+
+    private static func warning(about candidates: [String]) -> String? {
+        for path in candidates {
+            let directory = OutputDirectory(path: path)
+            guard let summary = self.summary(at: directory.file(OutputDirectory.successName)) else { continue }
+            guard let expected = self.partCount(in: summary), let names = try? directory.names() else { return nil }
+            let found = names.count(where: self.isPart)
+            guard found < expected else { return nil }
+            return "'\(path)' has \(found) of the \(expected) part files that its _SUCCESS lists, so the input is "
+                + "incomplete; run the job that wrote it again"
+        }
+        return candidates.last.map { path in
+            "'\(path)' has part files but no _SUCCESS, so the input may be incomplete: the job that writes there is "
+                + "still running or did not finish; wait for it, or run it again"
+        }
+    }
+
+    /// Returns the start of the file; nil if it does not exist.
+    private static func summary(at path: String) -> Substring? {
+        do throws(SystemFailure) {
+            let file = try OpenFile(reading: path)
+            let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: self.summaryBytes, alignment: 1)
+            defer { unsafe buffer.deallocate() }
+            let count = try unsafe file.read(at: 0, into: buffer)
+            return unsafe String(decoding: buffer[..<count], as: UTF8.self)[...]
+        } catch {
+            return error.isAbsence ? nil : ""
+        }
+    }
+
+    private static func partCount(in summary: Substring) -> Int? {
+        let prefix = "\"parts\":"
+        return summary.split(separator: ",").first { $0.hasPrefix(prefix) }.flatMap { Int($0.dropFirst(prefix.count)) }
+    }
+
+    /// Whether Weir names files like this: `part-00000`, or `part-00000-00000012` for a stream, and an extension.
+    private static func isPart(_ name: String) -> Bool {
+        guard name.hasPrefix(OutputDirectory.partPrefix) else { return false }
+        let fields = name.prefix { $0 != "." }.split(separator: "-")
+        guard fields.count >= 2, fields[1].count >= 5, Int(fields[1]) != nil else { return false }
+        return fields.count == 2 || OutputDirectory.streamPartEpoch(name) != nil
+    }
+
+    private static func split(_ path: String) -> (parent: String, name: String) {
+        guard let slash = path.lastIndex(of: "/") else { return (".", path) }
+        return (slash == path.startIndex ? "/" : String(path[..<slash]), String(path[path.index(after: slash)...]))
+    }
+}
