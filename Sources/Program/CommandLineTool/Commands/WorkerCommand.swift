@@ -113,7 +113,8 @@ extension WorkerCommand {
             stateDirectory: state,
             nodeDirectory: self.credentials,
             host: self.listen,
-            runtime: NodeCommand.runtime
+            runtime: NodeCommand.runtime,
+            echo: { console.note($0) }
         ) { reason in
             console.note("a worker ends: \(reason)")
             ProcessRank.endNow(code: 0)

@@ -43,7 +43,7 @@ package final class ProgramSession: Sendable {
     private let clock = SystemMonotonicClock()
     private let state: Mutex<State>
     private let wakeup = Wakeup()
-    private let report = ProgramReport()
+    private let report: ProgramReport
     private let link = Mutex<ProgramLink?>(nil)
     private let requested = RequestedWorkers()
     private let feed = StreamFeed()
@@ -58,18 +58,21 @@ package final class ProgramSession: Sendable {
     ///   - nodeDirectory: The data of the node that this process works for.
     ///   - host: The address of this machine at which it takes connections of other workers.
     ///   - runtime: The connectors of this build.
+    ///   - echo: Receives each line that the program prints or logs.
     ///   - onEnd: Is called at once, with the reason, when the manager is gone: nobody wants what still runs.
     package init(
         stateDirectory: String,
         nodeDirectory: String? = nil,
         host: String,
         runtime: RuntimeConfiguration,
+        echo: @escaping @Sendable (String) -> Void = { _ in },
         onEnd: @escaping @Sendable (String) -> Void
     ) {
         self.stateDirectory = stateDirectory
         self.nodeDirectory = nodeDirectory
         self.host = host
         self.runtime = runtime
+        self.report = ProgramReport(echo: echo)
         self.onEnd = onEnd
         self.state = Mutex(State(heardAt: self.clock.now))
     }

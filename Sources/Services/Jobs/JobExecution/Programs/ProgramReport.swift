@@ -26,6 +26,9 @@ package final class ProgramReport: RunObserver {
     private static let linesLimit = 200
     private static let lineBytesLimit = 200
 
+    /// A log message is echoed at greater length, because a warning ends with its advice.
+    private static let echoedLengthLimit = 2_000
+
     package func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
         self.state.withLock { $0.running.append((name, snapshot)) }
     }
@@ -93,11 +96,14 @@ package final class ProgramReport: RunObserver {
     }
 
     package func log(_ level: LogLevel, _ message: String) {
-        self.add("\(level.rawValue): \(message.prefix(Self.lineBytesLimit))")
+        self.add(
+            "\(level.rawValue): \(message.prefix(Self.lineBytesLimit))",
+            echoed: "\(level.rawValue): \(message.prefix(Self.echoedLengthLimit))"
+        )
     }
 
-    private func add(_ line: String) {
-        self.echo(line)
+    private func add(_ line: String, echoed: String? = nil) {
+        self.echo(echoed ?? line)
         self.state.withLock { state in
             if state.lines.count < Self.linesLimit { state.lines.append(line) }
         }
