@@ -14,7 +14,18 @@ public func fuzzRows(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let input = unsafe Array(UnsafeBufferPointer(start: bytes + 8, count: count - 8))
     readRows(input, blockBytes: 8 * (Int(options[0]) + 1), form: RecordBatch.Form(rawValue: options[1] % 3) ?? .value)
     readSpillFile(input, damagedAt: Int(options[0]) + 256 * Int(options[1]), with: options[2])
+    readRecords(input)
     return 0
+}
+
+/// Reads records for a sink; those that are accepted, with their headers, are written again as the same bytes.
+private func readRecords(_ bytes: [UInt8]) {
+    let block = OutputBlock()
+    var reader = RecordEntries.Reader(bytes)
+    while (try? reader.next(into: block)) == true {}
+    var written: [UInt8] = []
+    for index in 0..<block.count { RecordEntries.append(index, of: block, to: &written) }
+    precondition(bytes.starts(with: written), "a record has changed")
 }
 
 /// Merges a run with itself: cursors, order and partitions all look at the rows.

@@ -10,12 +10,15 @@ struct CompiledStage: Sendable {
     let operation: ProcessOperation
     /// What becomes of the records that it hands on.
     let map: FunctionIndex
+    let probe: ProbeFunctions
 
     init(
         _ stage: StreamStage,
+        probe: ProbeFunctions,
         allowedLateness: Int64,
         _ compiler: inout ProgramCompiler
     ) throws(CompilationError) {
+        self.probe = probe
         switch stage.operation {
         case .pass: self.operation = .pass
         case .deduplicate(let within):
@@ -33,11 +36,19 @@ struct CompiledStage: Sendable {
         case .process(let functions):
             let onEvent = try compiler.add(functions.onEvent.discardingResult)
             let onTimer = try functions.onTimer.map { closure throws(CompilationError) in
-                try compiler.add(closure.discardingResult)
+                try compiler.add(closure.takingTimerName.discardingResult)
             }
             self.operation = .process(onEvent: onEvent, onTimer: onTimer, timeToLive: functions.timeToLive)
         }
         self.map = try compiler.add(stage.map.discardingResult)
+    }
+}
+
+extension Closure {
+    /// The same `on-timer` with two parameters: the time, and the timer's name, which it may ignore.
+    fileprivate var takingTimerName: Closure {
+        guard self.lambda.parameters.count == 1 else { return self }
+        return self.addingUnusedParameter(named: "name")
     }
 }
 
@@ -121,6 +132,7 @@ extension CompiledStream {
         let operation = self.stages[stage].operation
         let isLast = stage + 1 == self.stageCount
         let keepsKeys = isLast && form == .messages && self.isKeyed(stage)
+        let disorder: Int64 = if case .bounded(let bound) = self.order { bound } else { 0 }
         let host = ProcessHost(
             jobName: self.name,
             keepsKeys: keepsKeys,
@@ -131,7 +143,12 @@ extension CompiledStream {
         return ProcessStage(
             operation,
             policy: self.policy,
-            keepsKeys: keepsKeys,
+            settings: ProcessSettings(
+                keepsKeys: keepsKeys,
+                carriesMetadata: self.plan.definition.outputMessages.usesSource,
+                nilKeys: self.plan.stages[stage].nilKeys,
+                disorder: disorder
+            ),
             machine: Machine(program: self.program, limits: self.limits, host: host),
             store: TieredStateStore(
                 expires: operation.expires,
@@ -155,7 +172,9 @@ extension CompiledStream {
                 map: .record(self.stages[stage].map),
                 mapFieldCount: 0,
                 emission: nil,
-                time: nil
+                time: nil,
+                output: self.plan.definition.outputMessages,
+                probe: self.stages[stage].probe
             ),
             columnCount: self.plan.stages[stage].columnCount,
             decode: DecodeStep(format: .json),
@@ -176,10 +195,16 @@ extension CompiledStream {
     ) -> SinkStage {
         guard let last = self.stages.last else { preconditionFailure("a stream without a window has a stage") }
         let formatter = StreamFormatter(form: form, format: self.plan.definition.settings.sinkFormat, content: .records)
-        let host = SinkHost(formatter: formatter, surroundings: RecordSurroundings(tables: tables))
+        let options = self.plan.definition.outputMessages
+        let host = SinkHost(
+            formatter: MessageFormatter(formatter, options: options),
+            surroundings: RecordSurroundings(tables: tables)
+        )
         return SinkStage(
             machine: Machine(program: self.program, limits: self.limits, host: host),
             function: last.map,
+            probe: last.probe,
+            usesSource: options.usesSource,
             policy: self.policy,
             name: "the records of \(self.name)",
             deadLetters: deadLetters

@@ -69,24 +69,21 @@ package final class CompiledStream: Sendable {
             map = plan.map.takesKey ? .keyAndRecord(whole) : .record(whole)
         }
         let time = try plan.time.map { time throws(CompilationError) in
-            StreamTimeCall(
-                overFields: try time.overFields.map { closure throws(CompilationError) in
-                    (try compiler.add(closure), time.fieldCount)
-                },
-                whole: try compiler.add(time.whole),
-                isField: kernelsEnabled && time.overFields?.isFirstParameter == true
-            )
+            try StreamTimeCall(time, kernelsEnabled: kernelsEnabled, &compiler)
         }
         self.functions = StreamFunctions(
             usesSurroundings: plan.usesSurroundings,
             map: map,
             mapFieldCount: plan.map.fields?.count ?? 0,
             emission: kernelsEnabled ? FieldEmission(plan.map, columnCount: plan.columnCount) : nil,
-            time: time
+            time: time,
+            output: plan.definition.outputMessages,
+            probe: try ProbeFunctions(plan.probes.first, &compiler)
         )
         let lateness = plan.definition.settings.allowedLateness
-        self.stages = try plan.stages.map { stage throws(CompilationError) in
-            try CompiledStage(stage, allowedLateness: lateness, &compiler)
+        self.stages = try plan.stages.enumerated().map { index, stage throws(CompilationError) in
+            let probe = try ProbeFunctions(plan.probes.dropFirst(index + 1).first, &compiler)
+            return try CompiledStage(stage, probe: probe, allowedLateness: lateness, &compiler)
         }
         switch plan.reduce {
         case nil:
@@ -152,7 +149,7 @@ package final class CompiledStream: Sendable {
     package var earlyMilliseconds: Int64? { self.plan.definition.settings.trigger.earlyMilliseconds }
 
     /// What the operator that keeps windows is called in checkpoints.
-    package static let windowOperatorID = "window"
+    package static let windowOperatorID = StreamDefinition.windowOperatorID
 
     /// For each operator with state what that state means: equal texts, and no others, can read each other's.
     package var operatorShapes: [String: String] {
@@ -192,7 +189,10 @@ package final class CompiledStream: Sendable {
 
     /// What reads; `sideForms` says how the sink of each side output wants records.
     package func makeMapStage(tables: [LookupTable] = [], sideForms: [OutputForm] = []) -> StreamMapStage {
-        let sides = zip(self.plan.definition.settings.sides, sideForms).map { SideStream($0, form: $1) }
+        let definition = self.plan.definition
+        let sides = zip(definition.settings.sides, sideForms).map { side, form in
+            SideStream(side, form: form, options: definition.messageOptions(of: side))
+        }
         return self.makeMapStage(
             self.functions,
             columnCount: self.plan.columnCount,
@@ -256,6 +256,7 @@ package final class CompiledStream: Sendable {
                 format: definition.settings.sinkFormat,
                 content: definition.kind == .streamProcessor ? .groups : .pairs
             ),
+            options: definition.outputMessages,
             jobName: definition.name
         )
         let emitter = WindowEmitter(
@@ -273,6 +274,22 @@ package final class CompiledStream: Sendable {
             cold: cold.map { KeyedSpill($0, bytesLimit: self.stateBytesLimit) },
             routing: self.routing,
             subtask: subtask
+        )
+    }
+}
+
+extension StreamTimeCall {
+    fileprivate init(
+        _ time: TimeFunction,
+        kernelsEnabled: Bool,
+        _ compiler: inout ProgramCompiler
+    ) throws(CompilationError) {
+        self.init(
+            overFields: try time.overFields.map { closure throws(CompilationError) in
+                (try compiler.add(closure), time.fieldCount)
+            },
+            whole: try compiler.add(time.whole),
+            isField: kernelsEnabled && time.overFields?.isFirstParameter == true
         )
     }
 }

@@ -11,10 +11,16 @@ package struct SinkStage: ~Copyable {
     private let deadLetters: OutputBlock?
     private var examples = RejectedExamples()
     package private(set) var rejectedCount = 0
+    private let usesSource: Bool
+    private var probe: RecordProbe
+    private var receivedCount = 0
+    private var writtenCount = 0
 
     init(
         machine: consuming Machine<SinkHost>,
         function: FunctionIndex,
+        probe: ProbeFunctions,
+        usesSource: Bool,
         policy: RecordPolicy,
         name: String,
         deadLetters: OutputBlock?
@@ -22,6 +28,8 @@ package struct SinkStage: ~Copyable {
         self.deadLetters = deadLetters
         self.machine = machine
         self.function = function
+        self.probe = RecordProbe(probe)
+        self.usesSource = usesSource
         self.policy = policy
         self.name = name
     }
@@ -31,8 +39,12 @@ package struct SinkStage: ~Copyable {
 
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
 
+    package var flow: StepFlow { self.probe.flow(received: self.receivedCount, passed: self.writtenCount) }
+
     /// Writes all of these.
     package mutating func write(_ records: EmittedRecords) throws(EngineError) {
+        self.probe.refill(afterRecords: records.count)
+        self.receivedCount += records.count
         for index in 0..<records.count {
             self.machine.beginRecord()
             let mark = self.output.count
@@ -48,8 +60,13 @@ package struct SinkStage: ~Copyable {
                 throw .corrupt("can't decode a record on its way to the sink: \(error)")
             }
             self.machine.host.time = records.time(index)
+            if self.usesSource { self.machine.host.source = records.metadata(index).flatMap { MessageMetadata($0) } }
             do throws(EvaluationError) {
                 _ = try self.machine.call(self.function, record)
+                if self.probe.isDue(pairs: self.writtenCount) {
+                    self.probe.examine(record, isDropped: self.output.count == mark, with: &self.machine)
+                }
+                self.writtenCount += self.output.count - mark
             } catch {
                 try self.reject(error, mark, records, index)
             }
@@ -76,7 +93,8 @@ package struct SinkStage: ~Copyable {
 /// The world of the last map of a stream without a window.
 struct SinkHost: ~Copyable, RecordHost {
     let output = OutputBlock()
-    private var formatter: StreamFormatter
+    private var formatter: MessageFormatter
+    var source: MessageMetadata?
     var time: Int64 = 0
 
     /// The key of the stage that handed the record on: the key for sinks that have one.
@@ -85,7 +103,7 @@ struct SinkHost: ~Copyable, RecordHost {
     /// What functions reach beside the record.
     let surroundings: RecordSurroundings
 
-    init(formatter: consuming StreamFormatter, surroundings: RecordSurroundings) {
+    init(formatter: consuming MessageFormatter, surroundings: RecordSurroundings) {
         self.formatter = formatter
         self.surroundings = surroundings
     }
@@ -96,6 +114,7 @@ struct SinkHost: ~Copyable, RecordHost {
                 key: key,
                 value: value,
                 groupKey: self.groupKey,
+                source: self.source,
                 timestamp: self.time,
                 to: self.output
             )

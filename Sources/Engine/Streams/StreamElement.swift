@@ -54,6 +54,8 @@ package struct RoutedElement {
 /// |      8 |     4 | length of the states, LE                       |
 /// |     12 |     – | the states of this record alone                |
 /// |      – |     – | the record as it came, where it may be late    |
+///
+/// On the way to a keyed stage, the last field is the ``MessageMetadata`` if the stream's output keeps any.
 struct TimedRow {
     static let headerBytes = 12
 

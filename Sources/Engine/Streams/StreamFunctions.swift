@@ -89,6 +89,10 @@ struct StreamFunctions: Sendable {
     let emission: FieldEmission?
     let time: StreamTimeCall?
 
+    /// What the stream's output keeps of source messages.
+    var output = MessageOptions()
+    var probe = ProbeFunctions()
+
     /// Calls the map with the record that was decoded.
     @inline(__always)
     func callMap(_ machine: inout Machine<StreamMapHost>, _ box: SplitDecoder) throws(EvaluationError) {

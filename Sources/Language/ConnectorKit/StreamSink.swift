@@ -101,7 +101,7 @@ extension StreamWriter {
 /// One subtask owns a block and uses it again.
 @safe
 public final class OutputBlock {
-    /// Where a record lies: its key, then directly behind it its value.
+    /// Where a record lies: its key, its value, and its headers, which extend to the start of the next record.
     private struct Entry {
         let start: Int
         /// -1: no key.
@@ -159,6 +159,22 @@ public final class OutputBlock {
     /// Appends records without keys, whose values lie one behind the other and have so many bytes each.
     package func append(values: UnsafeRawBufferPointer, counts: [Int], timestamp: Int64) {
         unsafe self.storage.append(values: values, counts: counts, timestamp: timestamp)
+    }
+
+    /// Gives the last record headers, which are encoded as ``MessageHeaders``; only sinks of messages take them.
+    package func appendHeaders(_ headers: UnsafeRawBufferPointer) {
+        precondition(!self.storage.entries.isEmpty, "headers belong to a record")
+        unsafe self.storage.bytes.append(contentsOf: headers)
+    }
+
+    /// Calls `body` with the encoded headers of a record, which are empty if it has none.
+    package func withHeaders<Result>(_ index: Int, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+        let entry = self.storage.entries[index]
+        let start = entry.start + max(entry.keyCount, 0) + max(entry.valueCount, 0)
+        let end = index + 1 < self.count ? self.storage.entries[index + 1].start : self.storage.bytes.count
+        return unsafe self.storage.bytes.withUnsafeBytes { bytes in
+            unsafe body(UnsafeRawBufferPointer(rebasing: bytes[start..<end]))
+        }
     }
 
     /// Takes back all records but the first so many.

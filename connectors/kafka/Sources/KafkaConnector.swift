@@ -40,11 +40,24 @@ public struct KafkaConnector: ConnectorFactory {
             },
             options: OptionDeclaration.writtenStreamFormat + KafkaConfiguration.options + [
                 OptionDeclaration("exactly-once", .boolean),
+                OptionDeclaration("keep-key", .boolean),
+                OptionDeclaration("keep-headers", .either([.boolean, .texts("the name of a header")])),
+                OptionDeclaration(
+                    "headers",
+                    .map(example: "{\"type\" \"payment\" \"tenant\" :tenant}", check: Self.headerProblem)
+                ),
                 OptionDeclaration("key", .refused("the key of the group becomes the record's key; leave it out")),
                 OptionDeclaration("sorted", .refused("a topic has the order in which records come; leave it out")),
             ],
             needs: [KafkaConfiguration.brokersNeed]
         )
+    }
+
+    @Sendable private static func headerProblem(_ name: String, _ value: SettingValue) -> String? {
+        switch value {
+        case .string, .integer, .float, .boolean: name.isEmpty ? "a header needs a name" : nil
+        default: "the header \(name) must be a text, a number, a boolean or a field such as :tenant"
+        }
     }
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {

@@ -23,6 +23,10 @@ package final class RecordSurroundings {
     var time: Int64 = 0
     private var sideCounts: [Int] = []
     private var key = ByteBuffer()
+    private var metadata = MessageMetadata.Encoder()
+
+    /// The reader of the current messages if a side output keeps their headers.
+    var headerReader: (any HeaderListingReader)?
 
     init(tables: [LookupTable], sides: [SideStream] = []) {
         self.tables = tables
@@ -179,8 +183,9 @@ package final class RecordSurroundings {
             let reason = "no side output is called \(called); \(known)"
             throw EvaluationError(.invalidArgument(operation: Builtin.emitTo.name, reason: reason), at: range)
         }
+        let source = side.usesSource ? self.message.flatMap { self.metadata.encode($0, of: self.headerReader) } : nil
         do {
-            try side.append(record, time: self.time)
+            try side.append(record, time: self.time, source: source.flatMap { MessageMetadata($0) })
         } catch {
             throw EvaluationError(error.code(operation: "emit-to", expected: "a record that can be written"), at: range)
         }
@@ -207,13 +212,20 @@ extension RecordHost where Self: ~Copyable {
 final class SideStream {
     let name: String
     private let nameBytes: [UInt8]
-    private var formatter: StreamFormatter
+    private var formatter: MessageFormatter
+    let usesSource: Bool
+    let keepsHeaders: Bool
     let block = OutputBlock()
 
-    init(_ side: SideOutput, form: OutputForm) {
+    init(_ side: SideOutput, form: OutputForm, options: MessageOptions) {
         self.name = side.name
         self.nameBytes = Array(side.name.utf8)
-        self.formatter = StreamFormatter(form: form, format: side.format, content: .records)
+        self.formatter = MessageFormatter(
+            StreamFormatter(form: form, format: side.format, content: .records),
+            options: options
+        )
+        self.usesSource = options.usesSource
+        self.keepsHeaders = options.keptHeaders != .nothing
     }
 
     func isCalled(_ text: Bytes) -> Bool {
@@ -222,8 +234,15 @@ final class SideStream {
     }
 
     /// As a stream without a window writes its records.
-    func append(_ record: Value, time: Int64) throws(ValueWalkError) {
-        try self.formatter.append(key: .nil, value: record, groupKey: .nil, timestamp: time, to: self.block)
+    func append(_ record: Value, time: Int64, source: MessageMetadata?) throws(ValueWalkError) {
+        try self.formatter.append(
+            key: .nil,
+            value: record,
+            groupKey: .nil,
+            source: source,
+            timestamp: time,
+            to: self.block
+        )
     }
 }
 

@@ -1,7 +1,8 @@
 internal import ConnectorKit
+internal import JobPlan
 
 /// What surrounds the records of one reading subtask, for the functions that ask for it.
-struct StageSurroundings {
+struct StageSurroundings: ~Copyable {
     private let record: RecordSurroundings
 
     /// Whether any function asks: nothing is noted for a record otherwise.
@@ -12,7 +13,15 @@ struct StageSurroundings {
     private var reader: (any StreamReader)?
     private var origins: [SplitOrigin?] = []
 
-    init(_ record: RecordSurroundings, areUsed: Bool) {
+    /// Whether records carry the metadata of their messages to the stream's output, and whether that includes headers.
+    let carriesMetadata: Bool
+    private let carriesHeaders: Bool
+    private var headerReader: (any HeaderListingReader)?
+    private var encoder = MessageMetadata.Encoder()
+
+    init(_ record: RecordSurroundings, areUsed: Bool, output: MessageOptions) {
+        self.carriesMetadata = output.usesSource
+        self.carriesHeaders = output.keptHeaders != .nothing
         self.record = record
         self.areUsed = areUsed
     }
@@ -30,7 +39,14 @@ struct StageSurroundings {
     mutating func beginBlock(of reader: any StreamReader, numbers: [Int]) {
         self.reader = reader
         self.numbers = numbers
+        if self.carriesHeaders { self.headerReader = reader as? any HeaderListingReader }
+        if self.record.sides.contains(where: \.keepsHeaders) {
+            self.record.headerReader = reader as? any HeaderListingReader
+        }
     }
+
+    /// Returns the ``MessageMetadata`` of a message of the current block, valid until the next call.
+    mutating func metadata(of message: StreamMessage) -> Bytes? { self.encoder.encode(message, of: self.headerReader) }
 
     /// A message is worked on; answers the number of its split.
     @inline(__always)

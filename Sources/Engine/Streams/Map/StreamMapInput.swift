@@ -35,7 +35,17 @@ extension StreamMapStage {
 
     /// Takes records of a keyed stage, which must stay as they are until ``step()`` answers false.
     package mutating func begin(_ records: EmittedRecords) {
+        self.probe.refill(afterRecords: records.count)
         self.input = .records(records, next: 0)
+    }
+
+    /// Returns the ``MessageMetadata`` of the record that is being processed; nil if it has none.
+    mutating func currentMetadata() -> Bytes? {
+        switch self.input {
+        case .none, .block: nil
+        case .messages(let block, let next): self.surroundings.metadata(of: block[next - 1])
+        case .records(let records, let next): records.metadata(next - 1)
+        }
     }
 
     /// What is on its way to side outputs, to be taken, in the order of the definition.

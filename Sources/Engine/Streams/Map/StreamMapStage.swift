@@ -19,7 +19,7 @@ package struct StreamMapStage: ~Copyable {
     private(set) var decoders: [SplitDecoder] = []
 
     /// Decodes messages, which come one by one.
-    private let messageDecoder: SplitDecoder
+    let messageDecoder: SplitDecoder
     var surroundings: StageSurroundings
     private var splitNames: [String] = []
     package internal(set) var clock: WatermarkTracker
@@ -47,6 +47,7 @@ package struct StreamMapStage: ~Copyable {
 
     package internal(set) var figures = StreamMapFigures()
     var examples = RejectedExamples()
+    var probe: RecordProbe
 
     /// Lines for the dead-letter sink, to be taken.
     package let deadLetters: OutputBlock?
@@ -66,7 +67,12 @@ package struct StreamMapStage: ~Copyable {
         limits: StreamLimits,
         deadLetters: OutputBlock?
     ) {
-        self.surroundings = StageSurroundings(machine.host.surroundings, areUsed: functions.usesSurroundings)
+        self.surroundings = StageSurroundings(
+            machine.host.surroundings,
+            areUsed: functions.usesSurroundings,
+            output: functions.output
+        )
+        self.probe = RecordProbe(functions.probe)
         self.machine = machine
         self.functions = functions
         self.decode = decode
@@ -150,6 +156,7 @@ package struct StreamMapStage: ~Copyable {
     /// - Returns: False when it is done.
     package mutating func step() throws(EngineError) -> Bool {
         var left = Self.recordsPerStep
+        if self.probe.isDue(pairs: self.figures.pairs), try !self.examineRecords(&left) { return false }
         while left > 0 {
             let isDecoded = self.takePlainRecords(&left)
             guard left > 0 else { break }
@@ -187,7 +194,7 @@ package struct StreamMapStage: ~Copyable {
         return true
     }
 
-    private mutating func nextRecord() throws(EngineError) -> Bool {
+    mutating func nextRecord() throws(EngineError) -> Bool {
         switch self.input {
         case .none:
             return false
@@ -300,7 +307,8 @@ package struct StreamMapStage: ~Copyable {
         let isLate = self.isPerhapsLate(time)
         if isLate { self.clock.noteLate(time, at: box.place) }
         if !self.windows.isAggregated || isLate {
-            for index in first..<count { self.ship(index, time: time, record: isLate ? box.rawBytes : nil) }
+            let trailer = self.surroundings.carriesMetadata ? self.currentMetadata() : isLate ? box.rawBytes : nil
+            for index in first..<count { self.ship(index, time: time, record: trailer) }
             return self.machine.host.truncateToMark()
         }
         if !self.span.isInWindow {

@@ -3,7 +3,7 @@
 /// One subtask owns them and uses them again.
 package final class EmittedRecords {
     private struct Entry {
-        /// Where it begins: the bytes of its key, if they are wanted, then its own.
+        /// Where it begins: the bytes of its key, if they are wanted, then its own, then its metadata up to the next entry.
         let start: Int
         let keyCount: Int
         let count: Int
@@ -35,6 +35,17 @@ package final class EmittedRecords {
         let start = entry.start + entry.keyCount
         return self.buffer.slice(start, start + entry.count)
     }
+
+    /// The ``MessageMetadata`` of the record's source message; nil if it has none.
+    func metadata(_ index: Int) -> Bytes? {
+        let entry = self.entries[index]
+        let start = entry.start + entry.keyCount + entry.count
+        let end = index + 1 < self.entries.count ? self.entries[index + 1].start : self.buffer.count
+        return start == end ? nil : self.buffer.slice(start, end)
+    }
+
+    /// Gives the last record its metadata.
+    func appendMetadata(_ metadata: Bytes) { self.buffer.append(metadata) }
 
     func append(_ record: Bytes, time: Int64, key: Bytes?) {
         let start = self.buffer.count

@@ -32,11 +32,15 @@ struct ProcessHost: ~Copyable, MachineHost {
     private var time: Int64 = 0
     private var isTimer = false
 
+    /// The ``MessageMetadata`` that emitted records inherit.
+    var metadata: Bytes?
+
     /// The state of the key as it is kept: not moved during a call.
     private var kept: Bytes?
     private(set) var change = Change.none
     private(set) var written = ByteBuffer()
     private(set) var timers: [Int64] = []
+    private(set) var namedChanges = NamedTimerChanges()
     private var timersLeft = 0
     private var emittedAtStart = 0
 
@@ -69,15 +73,21 @@ struct ProcessHost: ~Copyable, MachineHost {
         self.time = time
         self.isTimer = isTimer
         self.kept = state
-        self.change = .none
-        self.timers.removeAll(keepingCapacity: true)
+        self.discardChanges()
         self.timersLeft = timersLeft
         self.emittedAtStart = self.emitted.byteCount
+    }
+
+    mutating func discardChanges() {
+        self.change = .none
+        self.timers.removeAll(keepingCapacity: true)
+        self.namedChanges.removeAll()
     }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
         do {
             try self.emitted.append(value, time: self.time, key: self.keepsKeys ? self.keyBytes.bytes : nil)
+            if let metadata = self.metadata { self.emitted.appendMetadata(metadata) }
         } catch {
             let code = error.code(operation: "emit", expected: "a value that can be stored")
             throw EvaluationError(code, at: SourceRange(start: 0, end: 0))
@@ -100,7 +110,9 @@ struct ProcessHost: ~Copyable, MachineHost {
         case .state: return try self.state(at: range, in: &arena)
         case .groupKey: return try self.keyValue(at: range, in: &arena)
         case .setState: try self.setState(unsafe arguments[0], at: range)
-        case .setTimer: try self.setTimer(unsafe arguments[0], at: range)
+        case .setTimer:
+            try unsafe self.setTimer(arguments[0], name: arguments.count > 1 ? arguments[1] : nil, at: range)
+        case .clearTimer: try self.namedChanges.append(unsafe arguments[0], time: nil, by: builtin, at: range)
         case .alert: try self.alert(unsafe Array(arguments), at: range, in: &arena)
         default: return try unsafe self.surroundings.perform(builtin, arguments, at: range, in: &arena)
         }
@@ -167,7 +179,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         }
     }
 
-    private mutating func setTimer(_ value: Value, at range: SourceRange) throws(EvaluationError) {
+    private mutating func setTimer(_ value: Value, name: Value?, at range: SourceRange) throws(EvaluationError) {
         guard value.has(.integer) else {
             let found = value.tag.typeName
             throw EvaluationError(
@@ -188,8 +200,10 @@ struct ProcessHost: ~Copyable, MachineHost {
             let reason = "on-timer can only set timers behind its own time, \(self.time)"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
+        if let name { return try self.namedChanges.append(name, time: value.integer, by: .setTimer, at: range) }
         guard self.timers.count < self.timersLeft else {
-            let reason = "a key can't have more than \(ProcessLimits.timers) timers at once"
+            let reason =
+                "a key can't have more than \(ProcessLimits.timers) timers at once; to move a timer, give it a name: (set-timer time :name)"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
         self.timers.append(value.integer)
@@ -226,4 +240,8 @@ enum ProcessLimits {
 
     /// Timers at different times.
     static let timers = 10_000
+
+    /// Timers with a name, which are searched linearly, and the bytes of an encoded name.
+    static let namedTimers = 1_000
+    static let timerNameBytes = 256
 }

@@ -232,14 +232,35 @@ extension ProcessStage where Store: ~Copyable {
             let (left, right) = entry.isRight ? (other, entry) : (entry, other)
             guard operation.joins(left: left.time, right: right.time) else { continue }
             self.joining.pairsLeft -= 1
-            try self.makePair(left, right, of: key, operation.function)
+            try self.makePair(left, right, at: max(left.time, right.time), of: key, operation.function)
         }
         return true
     }
 
+    /// Calls the function with a record that is joined with nothing, and nil for the other side.
+    mutating func passUnmatched(
+        _ record: Bytes,
+        at time: Int64,
+        of key: StateKey,
+        _ operation: JoinOperation
+    ) throws(EngineError) {
+        let entry: JoinEntry
+        do { entry = try JoinEntry(record, at: time) } catch {
+            throw .corrupt("can't decode a record of a join: \(error)")
+        }
+        try self.makePair(
+            entry.isRight ? nil : entry,
+            entry.isRight ? entry : nil,
+            at: time,
+            of: key,
+            operation.function
+        )
+    }
+
     private mutating func makePair(
-        _ left: JoinEntry,
-        _ right: JoinEntry,
+        _ left: JoinEntry?,
+        _ right: JoinEntry?,
+        at time: Int64,
         of key: StateKey,
         _ function: FunctionIndex
     ) throws(EngineError) {
@@ -247,29 +268,25 @@ extension ProcessStage where Store: ~Copyable {
         self.machine.host.begin(
             key,
             keyEncoding: self.encoding(of: key),
-            at: max(left.time, right.time),
+            at: time,
             isTimer: false,
             state: nil,
             timersLeft: 0
         )
         let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
         do throws(EvaluationError) {
-            let (first, second) = try self.values(of: left, right)
+            let (first, second) = (try self.value(of: left), try self.value(of: right))
             let value = try self.machine.call(function, first, second)
             if !value.has(.nil) { try self.machine.host.emit(key: .nil, value: value) }
         } catch {
-            try self.reject(key, error, mark, at: max(left.time, right.time), [left.record, right.record])
+            try self.reject(key, error, mark, at: time, [left, right].compactMap { $0?.record })
         }
     }
 
-    private mutating func values(
-        of left: JoinEntry,
-        _ right: JoinEntry
-    ) throws(EvaluationError) -> (Value, Value) {
+    private mutating func value(of entry: JoinEntry?) throws(EvaluationError) -> Value {
+        guard let entry else { return .nil }
         do {
-            return (
-                try left.value(in: &self.machine.workspace.arena), try right.value(in: &self.machine.workspace.arena)
-            )
+            return try entry.value(in: &self.machine.workspace.arena)
         } catch {
             let code: EvaluationError.Code =
                 error == .outOfMemory

@@ -168,7 +168,9 @@ struct ProcessSnapshotReader {
         if try self.reader.flag() {
             let writtenAt = try self.time()
             let value = try self.reader.bytes()
-            guard value.count <= ProcessLimits.stateBytes else { throw .impossible(offset: self.reader.offset) }
+            guard value.count <= ProcessLimits.stateBytes + NamedTimers.bytesLimit else {
+                throw .impossible(offset: self.reader.offset)
+            }
             state = StoredState(value: value, writtenAt: writtenAt)
         }
         let count = try self.reader.number(UInt32.self)

@@ -11,15 +11,28 @@ enum ProcessOperation: Sendable {
     case join(JoinOperation)
 }
 
+/// How a keyed stage treats keys, metadata and time, whatever its operation.
+struct ProcessSettings: Sendable {
+    /// Whether the records that it emits are given their key.
+    let keepsKeys: Bool
+
+    /// Whether they are given the ``MessageMetadata`` of the record that caused them.
+    let carriesMetadata: Bool
+    let nilKeys: NilKeyPolicy
+
+    /// The milliseconds by which records may be out of order.
+    let disorder: Int64
+}
+
 /// One subtask of a keyed stage: takes records as they come, fires timers as event time passes them, and hands records on.
 ///
 /// ## Order of calls
 /// `receive` and `advance` in any order; after each of them `step` until it answers false, before the next. What is in
 /// ``emitted`` and ``alerts`` is taken between steps.
 package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
-    private let operation: ProcessOperation
+    let operation: ProcessOperation
     private let policy: RecordPolicy
-    private let keepsKeys: Bool
+    let settings: ProcessSettings
     var machine: Machine<ProcessHost>
     var store: Store
     var pieces = KeyedPieces()
@@ -30,7 +43,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     /// The rows that are being taken, and where the next one begins.
     private var batch: RecordBatch?
     private var offset = 0
-    private var keyEncoding = ByteBuffer()
+    var keyEncoding = ByteBuffer()
     private var times = ByteBuffer()
 
     /// For the key of what is left out.
@@ -51,10 +64,20 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     package private(set) var rejectedCount = 0
 
     /// Timers that fired.
-    package private(set) var firingCount = 0
+    package internal(set) var firingCount = 0
+
+    /// Records that were taken, and those of them whose key is nil if ``NilKeyPolicy/report`` applies.
+    package private(set) var takenCount = 0
+    package internal(set) var nilKeyCount = 0
+
+    /// The named timers of the key of the current call.
+    var named = NamedTimers()
+
+    /// The timers that have fired before the record at ``offset``.
+    var overdueCount = 0
 
     /// Rows and timers that one step takes at most, so that nothing else is kept waiting.
-    private static var callsPerStep: Int { 256 }
+    static var callsPerStep: Int { 256 }
 
     /// Bytes of emitted records after which a step ends.
     static var emittedBytesPerStep: Int { 1 << 20 }
@@ -62,7 +85,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     init(
         _ operation: ProcessOperation,
         policy: RecordPolicy,
-        keepsKeys: Bool,
+        settings: ProcessSettings,
         machine: consuming Machine<ProcessHost>,
         store: consuming Store,
         routing: Routing,
@@ -72,7 +95,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         self.deadLetters = deadLetters
         self.operation = operation
         self.policy = policy
-        self.keepsKeys = keepsKeys
+        self.settings = settings
         self.machine = machine
         self.store = store
         self.routing = routing
@@ -143,24 +166,26 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
             }
             let row = unsafe RecordRow(batch.base + self.offset)
             let payload = unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes)
-            let (time, record): (Int64, Bytes)
+            let (time, record, trailer): (Int64, Bytes, Bytes)
             do {
                 let timed = try TimedRow(payload)
-                (time, record) = (timed.time, try timed.onlyValue)
+                (time, record, trailer) = (timed.time, try timed.onlyValue, timed.record)
             } catch {
                 throw .corrupt("can't decode a record of a keyed stage: \(error)")
             }
             let longKey = unsafe row.keyBytes > 0 ? row.key : nil
             let key = unsafe StateKey(KeyWords(a: row.a, b: row.b), longKey: longKey)
             try self.spilling { store throws(SpillError) in try store.fetch(key) }
-            guard try self.take(record, at: time, of: key) else { return }
+            let metadata = self.settings.carriesMetadata && trailer.count > 0 ? trailer : nil
+            guard try self.take(record, metadata, at: time, of: key) else { return }
+            self.takenCount += 1
             self.offset += row.size
             try self.spilling { store throws(SpillError) in try store.relieve() }
             if self.emitted.byteCount > Self.emittedBytesPerStep { return }
         }
     }
 
-    private mutating func spilling<Result>(
+    mutating func spilling<Result>(
         _ body: (inout Store) throws(SpillError) -> Result
     ) throws(EngineError) -> Result {
         do throws(SpillError) {
@@ -171,35 +196,35 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     }
 
     /// - Returns: False where it goes on with the record in the next step.
-    private mutating func take(_ record: Bytes, at time: Int64, of key: StateKey) throws(EngineError) -> Bool {
+    private mutating func take(
+        _ record: Bytes,
+        _ metadata: Bytes?,
+        at time: Int64,
+        of key: StateKey
+    ) throws(EngineError) -> Bool {
+        if self.settings.nilKeys != .match, try self.takeNilKey(record, metadata, at: time, of: key) { return true }
         switch self.operation {
-        case .pass: self.emitted.append(record, time: time, key: self.encoding(of: key))
+        case .pass: self.pass(record, metadata, at: time, of: key)
         case .deduplicate(let within, let kept):
             guard self.isFirst(key, at: time, within: within, kept: kept) else {
                 self.duplicateCount += 1
                 return true
             }
-            self.emitted.append(record, time: time, key: self.encoding(of: key))
+            self.pass(record, metadata, at: time, of: key)
         case .join(let operation): return try self.join(record, at: time, of: key, operation)
-        case .process(let onEvent, _, _):
-            try self.call(for: key, at: time, record: record) { machine throws(EvaluationError) in
-                let event: Value
-                do {
-                    event = try ValueCodec.decode(record, in: &machine.workspace.arena, text: .borrowed)
-                } catch {
-                    throw EvaluationError(
-                        .host(message: "can't decode a record: \(error)"),
-                        at: SourceRange(start: 0, end: 0)
-                    )
-                }
-                _ = try machine.call(onEvent, event)
-            }
+        case .process(let onEvent, _, _): return try self.process(record, metadata, at: time, of: key, onEvent)
         }
         return true
     }
 
+    @inline(__always)
+    mutating func pass(_ record: Bytes, _ metadata: Bytes?, at time: Int64, of key: StateKey) {
+        self.emitted.append(record, time: time, key: self.encoding(of: key))
+        if let metadata { self.emitted.appendMetadata(metadata) }
+    }
+
     mutating func encoding(of key: StateKey) -> Bytes? {
-        guard self.keepsKeys else { return nil }
+        guard self.settings.keepsKeys else { return nil }
         self.keyEncoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
         key.appendEncoding(to: &self.keyEncoding)
         return self.keyEncoding.bytes
@@ -232,46 +257,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         self.watermark != WatermarkTracker.none && time - 1 <= self.watermark
     }
 
-    // MARK: Functions
-
-    /// Calls a function for a record of a key, or a timer, and then does to its state what the function said.
-    private mutating func call(
-        for key: StateKey,
-        at time: Int64,
-        record: Bytes?,
-        _ body: (inout Machine<ProcessHost>) throws(EvaluationError) -> Void
-    ) throws(EngineError) {
-        guard case .process(_, let onTimer, let timeToLive) = self.operation else { return }
-        let stored = self.store.state(of: key)
-        let isAlive = timeToLive.map { life in stored.map { time < $0.writtenAt + life } ?? false } ?? true
-        self.machine.beginRecord()
-        self.machine.host.begin(
-            key,
-            keyEncoding: self.encoding(of: key),
-            at: time,
-            isTimer: record == nil,
-            state: isAlive ? stored?.value : nil,
-            timersLeft: onTimer == nil ? 0 : ProcessLimits.timers - self.store.timerCount(of: key)
-        )
-        let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
-        do throws(EvaluationError) {
-            try body(&self.machine)
-        } catch {
-            return try self.reject(key, error, mark, at: time, record.map { [$0] } ?? [])
-        }
-        self.change(key, at: max(stored?.writtenAt ?? time, time), isStored: stored != nil)
-        // Timers that are set at the end of time would never come to an end.
-        if record == nil, self.watermark == WatermarkTracker.end { return }
-        for timer in self.machine.host.timers { self.store.addTimer(at: timer, of: key) }
-    }
-
-    private mutating func change(_ key: StateKey, at time: Int64, isStored: Bool) {
-        switch self.machine.host.change {
-        case .none: return
-        case .removed: if isStored { self.store.removeState(of: key) }
-        case .set: self.store.setState(of: key, to: self.machine.host.written.bytes, writtenAt: time)
-        }
-    }
+    // MARK: Errors
 
     mutating func reject(
         _ key: StateKey,
@@ -296,18 +282,12 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     // MARK: Time
 
     private mutating func fireSome() throws(EngineError) -> Bool {
-        guard case .process(_, let onTimer, _) = self.operation else { return false }
+        guard case .process = self.operation else { return false }
         for count in 0..<Self.callsPerStep {
             let watermark = self.watermark
             let next = try self.spilling { store throws(SpillError) in try store.nextTimer(upTo: watermark) }
             guard let timer = next else { return count > 0 }
-            if let onTimer {
-                self.firingCount += 1
-                try self.call(for: timer.key, at: timer.time, record: nil) { machine throws(EvaluationError) in
-                    _ = try machine.call(onTimer, Value(timer.time))
-                }
-            }
-            self.store.removeTimer(timer)
+            try self.fire(timer)
             try self.spilling { store throws(SpillError) in try store.relieve() }
             if self.emitted.byteCount > Self.emittedBytesPerStep { return true }
         }

@@ -41,6 +41,9 @@ package protocol KeyedStateStore: ~Copyable {
     /// Removes what ``nextTimer(upTo:)`` answered last; nothing was removed in between.
     mutating func removeTimer(_ timer: KeyedTimer)
 
+    /// Removes the timer of a key at a time, if it has one.
+    mutating func removeTimer(at time: Int64, of key: StateKey)
+
     /// How many timers a key has.
     func timerCount(of key: StateKey) -> Int
 

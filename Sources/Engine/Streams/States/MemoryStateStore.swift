@@ -462,6 +462,11 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.removeIfEmpty(timer.number)
     }
 
+    package mutating func removeTimer(at time: Int64, of key: StateKey) {
+        if let number = self.find(key) { self.removeTimer(KeyedTimer(key: key, time: time, number: number)) }
+        self.tidyDue()
+    }
+
     package func timerCount(of key: StateKey) -> Int {
         self.find(key).map { self.entries[$0].timerCount } ?? 0
     }

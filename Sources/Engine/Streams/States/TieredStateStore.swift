@@ -138,6 +138,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
 
     package mutating func addTimer(at time: Int64, of key: StateKey) { self.upper.addTimer(at: time, of: key) }
     package mutating func removeTimer(_ timer: KeyedTimer) { self.upper.removeTimer(timer) }
+    package mutating func removeTimer(at time: Int64, of key: StateKey) { self.upper.removeTimer(at: time, of: key) }
     package func timerCount(of key: StateKey) -> Int { self.upper.timerCount(of: key) }
 
     package mutating func nextTimer(upTo time: Int64) throws(SpillError) -> KeyedTimer? {

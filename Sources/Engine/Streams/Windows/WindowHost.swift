@@ -16,7 +16,7 @@ struct FiredWindow: Equatable {
 struct WindowHost: ~Copyable, MachineHost {
     let output = OutputBlock()
     let alerts = OutputBlock()
-    private var formatter: StreamFormatter
+    private var messages: MessageFormatter
     private var texts = WindowTexts()
     private let jobName: String
     var window = FiredWindow()
@@ -26,16 +26,16 @@ struct WindowHost: ~Copyable, MachineHost {
     private var firstValue = ValueChain(address: 0)
     private var nextValue = ValueChain(address: 0)
 
-    init(formatter: consuming StreamFormatter, jobName: String) {
-        self.formatter = formatter
+    init(formatter: consuming StreamFormatter, options: MessageOptions, jobName: String) {
+        self.messages = MessageFormatter(formatter, options: options)
         self.jobName = jobName
     }
 
     /// Whether ``write(_:column:)`` gives what the machine would.
-    var takesTemplates: Bool { self.formatter.writesMapsAsJSON }
+    var takesTemplates: Bool { self.messages.formatter.writesMapsAsJSON && !self.messages.writesHeaders }
 
     /// Whether records that are alike may be written as ``RecordLines``.
-    var takesLines: Bool { self.formatter.writesRecordLines }
+    var takesLines: Bool { self.messages.formatter.writesRecordLines }
 
     /// Writes the record of the group, whose columns `column` gives.
     ///
@@ -45,7 +45,7 @@ struct WindowHost: ~Copyable, MachineHost {
         self.texts.set(self.window)
         let group = self.groupKey
         let window = self.window
-        try self.formatter.appendJSON(key: group, timestamp: window.end - 1, to: self.output) { buffer in
+        try self.messages.formatter.appendJSON(key: group, timestamp: window.end - 1, to: self.output) { buffer in
             try template.append(group: group, window: window, texts: self.texts, to: &buffer, column: column)
         }
     }
@@ -57,10 +57,11 @@ struct WindowHost: ~Copyable, MachineHost {
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
         do {
-            try self.formatter.append(
+            try self.messages.append(
                 key: key,
                 value: value,
                 groupKey: self.groupKey,
+                source: nil,
                 timestamp: self.window.end - 1,
                 to: self.output
             )

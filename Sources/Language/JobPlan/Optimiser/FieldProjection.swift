@@ -48,10 +48,17 @@ extension RecordFormat {
     /// The same, with the columns that a map reads and that must be there: also where it uses whole records.
     func requiringFields(of map: WholeMap) -> RecordFormat {
         guard case .csv(var dialect) = self, dialect.hasHeader else { return self }
-        var finder = FieldFinder(map)
-        _ = finder.rewritten(map.closure.lambda.body)
-        dialect.requiredNames = finder.fields.filter { !$0.isOptional }.map(\.name)
+        dialect.requiredNames = map.namedFields.filter { !$0.isOptional }.map(\.name)
         return .csv(dialect)
+    }
+}
+
+extension WholeMap {
+    /// The fields of the record that it reads by name, even if it also uses the whole record.
+    var namedFields: [ProjectedField] {
+        var finder = FieldFinder(self)
+        _ = finder.rewritten(self.closure.lambda.body)
+        return finder.fields
     }
 }
 

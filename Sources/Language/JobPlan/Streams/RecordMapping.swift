@@ -17,7 +17,13 @@ struct RecordMapping {
 
     /// A function of a record that emits.
     var map: Closure {
-        var builder = MapBuilder(self)
+        var builder = MapBuilder(self, isTrace: false)
+        return builder.map()
+    }
+
+    /// A function of a record that emits nothing, and returns the number of steps that the record passes.
+    var trace: Closure {
+        var builder = MapBuilder(self, isTrace: true)
         return builder.map()
     }
 }
@@ -28,7 +34,10 @@ private struct MapBuilder {
     private var captured: [(variable: Variable, closure: Closure)] = []
     private var nextID: Int
 
-    init(_ mapping: RecordMapping) {
+    private let isTrace: Bool
+
+    init(_ mapping: RecordMapping, isTrace: Bool) {
+        self.isTrace = isTrace
         self.mapping = mapping
         let functions =
             mapping.steps.compactMap(\.function) + mapping.group.keys.map(\.function) + (mapping.columns ?? [])
@@ -63,8 +72,11 @@ private struct MapBuilder {
         _ steps: ArraySlice<ProcessingStep>,
         on record: Variable
     ) -> Expression {
-        guard let step = steps.first else { return self.emission(of: record) }
+        guard let step = steps.first else {
+            return self.isTrace ? self.dropped(before: steps, at: self.mapping.range) : self.emission(of: record)
+        }
         switch step {
+        case .side where self.isTrace: return self.body(steps.dropFirst(), on: record)
         case .function(let kind, let function): return self.body(kind, function, steps, on: record)
         case .enrich(let enrichment): return self.body(enrichment, steps, on: record)
         case .side(let name, let function, let range):
@@ -78,6 +90,11 @@ private struct MapBuilder {
             }
             return Expression(.sequence([chosen ?? emission, self.body(steps.dropFirst(), on: record)]), range: range)
         }
+    }
+
+    /// The value for a record that does not pass the first of these steps.
+    private func dropped(before steps: ArraySlice<ProcessingStep>, at range: SourceRange) -> Expression {
+        .constant(self.isTrace ? .integer(Int64(self.mapping.steps.count - steps.count)) : .nil, at: range)
     }
 
     /// Looks the record's value up in a table, and goes on with the record and what was found.
@@ -105,7 +122,7 @@ private struct MapBuilder {
             .let([Binding(next, joined)], body: self.body(steps.dropFirst(), on: next)),
             range: range
         )
-        let nothing = Expression(.constant(.nil), range: range)
+        let nothing = self.dropped(before: steps, at: range)
         let body =
             enrichment.dropsMissing
             ? Expression(.if(condition: found, then: rest, else: nothing), range: range) : rest
@@ -123,7 +140,7 @@ private struct MapBuilder {
         let kind: Expression.Kind
         switch step {
         case .filter:
-            let nothing = Expression(.constant(.nil), range: function.range)
+            let nothing = self.dropped(before: steps, at: function.range)
             kind = .if(condition: value, then: self.body(steps.dropFirst(), on: record), else: nothing)
         case .map:
             let next = self.fresh("record")
@@ -137,7 +154,14 @@ private struct MapBuilder {
                 isNested: false
             )
         }
-        return Expression(kind, range: function.range)
+        let result = Expression(kind, range: function.range)
+        guard self.isTrace, step == .flatMap else { return result }
+        // The element that passes most steps counts, and an empty list stops here.
+        let all = Expression(
+            .builtin(.cons, arguments: [self.dropped(before: steps, at: function.range), result]),
+            range: function.range
+        )
+        return Expression(.builtin(.max, arguments: [all]), range: function.range)
     }
 
     private mutating func key(_ group: RecordGroup, of record: Variable) -> Expression {

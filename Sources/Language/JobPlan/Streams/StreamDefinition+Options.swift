@@ -31,7 +31,7 @@ extension JobOptionReader {
         let settings = self.streamSettings(input: input, output: output, hasSlide: window?.hasSlide ?? true)
         let functions = self.form.processor.map { self.functions(of: $0) } ?? self.jobFunctions()
         guard let input, let functions, window != nil || self.isWindowless else { return nil }
-        return StreamDefinition(
+        var definition = StreamDefinition(
             name: self.form.name,
             kind: kind,
             endpoints: (input, output),
@@ -44,6 +44,10 @@ extension JobOptionReader {
             settings: settings,
             range: self.range
         )
+        definition.stateInputs = functions.stateInputs
+        definition.traces = functions.traces
+        self.checkMessageOptions(of: definition)
+        return definition
     }
 
     private mutating func sink(_ option: String) -> ConnectorCall? {

@@ -39,6 +39,15 @@ package struct StreamDefinition: Sendable {
     /// What the options were evaluated to, by their names: with the program's source all that another process needs.
     package internal(set) var optionValues: [String: Constant] = [:]
 
+    /// For each operator with state, by its name in checkpoints, the functions that compute its keys and values.
+    var stateInputs: [String: [Closure]] = [:]
+
+    /// For a processor, the steps before the first keyed stage and after each of them.
+    var traces: [StepTrace] = []
+
+    /// The name of the window operator in checkpoints.
+    package static let windowOperatorID = "window"
+
     package init(
         name: String,
         kind: JobForm.Kind,

@@ -10,6 +10,10 @@ struct StreamFunctions {
 
     /// As ``StreamDefinition/grouping``.
     let grouping: String
+
+    /// As in ``StreamDefinition``.
+    var stateInputs: [String: [Closure]] = [:]
+    var traces: [StepTrace] = []
 }
 
 extension JobOptionReader {
@@ -24,7 +28,10 @@ extension JobOptionReader {
             columnCount: 1,
             combiner: combiner,
             reduce: .general(reduce ?? Self.passingReduce(at: self.range)),
-            grouping: map.emissionText
+            grouping: map.emissionText,
+            stateInputs: [
+                StreamDefinition.windowOperatorID: [map.emittedPart] + (reduce.map { [$0.aggregatedPart] } ?? [])
+            ]
         )
     }
 

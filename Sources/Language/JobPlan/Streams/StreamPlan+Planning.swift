@@ -25,6 +25,13 @@ extension StreamPlan {
             reduce: reducePlan.reduce,
             rewrites: rewrites
         )
+        let maps = [wholeMap] + inlining.stages.map { WholeMap($0.map) }
+        self.probes = maps.enumerated().map { index, map in
+            StepProbe(map, trace: definition.traces.dropFirst(index).first, parameters: options.parameters)
+        }
+        self.fingerprints = definition.stateInputs.mapValues {
+            StateFingerprints.of($0, parameters: options.parameters ?? [:])
+        }
     }
 
     private static func slideRewrite(_ definition: StreamDefinition) -> Rewrite? {

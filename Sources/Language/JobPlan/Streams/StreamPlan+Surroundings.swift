@@ -17,7 +17,7 @@ extension JobDefinition {
 extension Closure {
     /// Whether it calls such a builtin itself, or a function that it knows does; `seen` are functions that are being looked
     /// into.
-    fileprivate func uses(_ isMeant: (Builtin) -> Bool, _ seen: Set<SourceRange>) -> Bool {
+    func uses(_ isMeant: (Builtin) -> Bool, _ seen: Set<SourceRange>) -> Bool {
         let inner = seen.union([self.lambda.range])
         let isUser = self.lambda.body.containsAny { expression in
             switch expression.kind {

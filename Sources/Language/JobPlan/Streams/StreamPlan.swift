@@ -27,6 +27,12 @@ package struct StreamPlan: Sendable {
     /// What the passes did.
     package let rewrites: [Rewrite]
 
+    /// The diagnosis of the map, then of the map of each stage.
+    package internal(set) var probes: [StepProbe] = []
+
+    /// For each operator with state, a hash of each parameter and definition on which its keys and values depend.
+    package internal(set) var fingerprints: [String: [String: UInt64]] = [:]
+
     package init(
         definition: StreamDefinition,
         decode: DecodeStep,

@@ -85,6 +85,7 @@ struct StreamProcessing {
         let sides: JoinSides?
         let operatorID: String?
         let range: SourceRange
+        var nilKeys = NilKeyPolicy.match
     }
 
     let steps: [ProcessingStep]
@@ -133,7 +134,9 @@ struct StreamProcessing {
             combiner: nil,
             stages: zip(stages, maps.dropFirst()).map { stage, map in stage.planned(before: map) },
             reduce: columns.map { .aggregates(self.windowAggregates(over: $0), result: self.result) },
-            grouping: self.group.text
+            grouping: self.group.text,
+            stateInputs: self.stateInputs,
+            traces: zip(starts, ends).map { StepTrace(self.steps[$0..<$1], range: self.range) }
         )
     }
 
@@ -194,7 +197,8 @@ extension StreamProcessing.Stage {
             operatorID: self.operatorID,
             shape: self.shape,
             map: map,
-            range: self.range
+            range: self.range,
+            nilKeys: self.nilKeys
         )
     }
 

@@ -11,6 +11,7 @@ extension JobOptionReader {
         let operation = self.operation(of: stage, at: index)
         let sides = self.joinSides(stage, at: index)
         let name = self.stageName(of: stage, at: index, keyOptions)
+        let nilKeys = self.nilKeyPolicy(of: stage, at: index)
         guard self.problems.count == problemCount, let operation else { return nil }
         return StreamProcessing.Stage(
             operation: operation,
@@ -18,8 +19,20 @@ extension JobOptionReader {
             group: RecordGroup(keys: zip(self.keyNames(keyOptions), keys).map { ($0, $1) }, isList: stage.hasKeyList),
             sides: sides,
             operatorID: name,
-            range: stage.range
+            range: stage.range,
+            nilKeys: nilKeys
         )
+    }
+
+    private mutating func nilKeyPolicy(of stage: ProcessorForm.Stage, at index: Int) -> NilKeyPolicy {
+        guard stage.kind == .deduplicate || stage.kind == .join else { return .match }
+        let option = ProcessorForm.stageOption(index, "nil-key")
+        guard let value = self.values[option], value != .nil else { return .report }
+        let policies: [String: NilKeyPolicy] = ["match": .match, "pass": .pass, "drop": .drop]
+        if let policy = value.optionText.flatMap({ policies[$0] }) { return policy }
+        let message = ":nil-key must be 'pass, 'drop or 'match, not \(value.sourceText)"
+        self.report("option-value", message, help: "write :nil-key 'pass", option: option)
+        return .report
     }
 
     private mutating func operation(of stage: ProcessorForm.Stage, at index: Int) -> StreamStage.Operation? {
@@ -41,8 +54,9 @@ extension JobOptionReader {
 
     private mutating func stateful(_ name: String, at index: Int) -> Closure? {
         let option = ProcessorForm.stageOption(index, name)
+        let counts = name == "on-event" ? 1...1 : 1...2
         switch self.values[option] {
-        case .some(.function(let closure)) where closure.lambda.parameters.count == 1: return closure
+        case .some(.function(let closure)) where counts.contains(closure.lambda.parameters.count): return closure
         case .some(.builtin(let builtin)):
             let place = self.place(of: option)
             if let closure = Closure(calling: builtin, parameterCounts: 1...1, range: place) { return closure }

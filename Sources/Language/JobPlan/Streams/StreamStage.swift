@@ -30,14 +30,19 @@ package struct StreamStage: Sendable {
     /// Where it was written.
     package let range: SourceRange
 
+    /// What it does with records whose key is nil.
+    package let nilKeys: NilKeyPolicy
+
     package init(
         _ operation: Operation,
         isKeyed: Bool,
         operatorID: String?,
         shape: String,
         map: (closure: Closure, columnCount: Int),
-        range: SourceRange
+        range: SourceRange,
+        nilKeys: NilKeyPolicy = .match
     ) {
+        self.nilKeys = nilKeys
         self.operation = operation
         self.isKeyed = isKeyed
         self.operatorID = operatorID
@@ -54,8 +59,28 @@ package struct StreamStage: Sendable {
             operatorID: self.operatorID,
             shape: self.shape,
             map: (map, self.columnCount),
-            range: self.range
+            range: self.range,
+            nilKeys: self.nilKeys
         )
+    }
+}
+
+/// What `deduplicate` and `join` do with a record whose key, or a part of it, is nil: the option `:nil-key`.
+package enum NilKeyPolicy: Sendable {
+    /// The default: as ``match``, but the records are counted and reported.
+    case report
+    /// Nil is a key like any other.
+    case match
+    /// The record passes without being compared; a join calls its function with nil for the other side.
+    case pass
+    case drop
+}
+
+extension Closure {
+    package func addingUnusedParameter(named name: String) -> Closure {
+        let parameters = self.lambda.parameters + [Variable(id: self.largestVariableID + 1, name: name)]
+        let lambda = self.lambda.with(parameters: parameters, body: self.lambda.body)
+        return Closure(lambda: lambda, captured: self.captured, globals: self.globals)
     }
 }
 
@@ -64,7 +89,7 @@ package struct ProcessFunctions: Sendable {
     /// One parameter, the record; it emits nil and a record.
     package let onEvent: Closure
 
-    /// One parameter, the time that was set.
+    /// Its parameters are the time that was set and, optionally, the timer's name.
     package let onTimer: Closure?
 
     /// Milliseconds of event time behind the last write after which a state is gone; nil: never.

@@ -16,7 +16,8 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
     package var weight: Weight {
         switch self {
         case .starting(let reason): reason == nil ? .note : .warning
-        case .windowsOpen: .note
+        case .finding: .warning
+        case .windowsOpen, .dropsEverything: .note
         case .nothingAmiss: .none
         case .ended, .stopping, .driftLimit, .idleSplits, .noData: .note
         case .checkpointOverdue, .slowSink, .slowDelivery, .slowWindows, .slowSubtask, .splitHoldsTime, .lag: .warning
@@ -75,6 +76,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         case .lag(let records, let seconds):
             "\(Quantity.exact(records)) records wait to be read"
                 + (seconds.map { ", about \(Self.span($0 * 1_000)) at the present rate" } ?? "")
+        case .dropsEverything(let text), .finding(let text): text
         case .nothingAmiss: "nothing is amiss"
         }
     }

@@ -35,6 +35,10 @@ package struct StreamDiagnosis: Hashable, Sendable {
         case readingStands(milliseconds: Int64, lag: Int64)
         /// So many records wait to be read; about so many seconds at the present rate.
         case lag(records: Int64, seconds: Int64?)
+        /// An operator has passed no record on, which is normal for one that looks for rare events.
+        case dropsEverything(String)
+        /// The program does not fit its records, as the text explains.
+        case finding(String)
         case nothingAmiss
     }
 
@@ -63,7 +67,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
     package init(_ status: StreamStatus, now: Int64) {
         let isStarting = ["created", "planned"].contains(status.state)
         guard isStarting || ["running", "stopping"].contains(status.state) else {
-            self.verdicts = [.ended(state: status.state)]
+            self.verdicts = [.ended(state: status.state)] + Self.findings(status)
             return
         }
         let age = now - (status.writtenAt ?? 0)
@@ -78,6 +82,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         var found: [Verdict] = status.state == "stopping" ? [.stopping] : []
         if let warning = status.warning { found.append(.brokerAway(reason: warning)) }
         found += Self.checkpoints(status)
+        found += Self.findings(status)
         found += Self.pressure(status)
         if let waiting = Self.openWindows(status) {
             // Who is silent is said with it.
@@ -86,6 +91,12 @@ package struct StreamDiagnosis: Hashable, Sendable {
             found += Self.time(status) + Self.input(status)
         }
         self.verdicts = found.isEmpty ? [.nothingAmiss] : found
+    }
+
+    private static func findings(_ status: StreamStatus) -> [Verdict] {
+        let texts = [status.missingFields, status.eventTimeHint, status.nilKeys, status.changedDefinitions]
+        let findings = texts.compactMap { $0.map(Verdict.finding) }
+        return status.droppingOperator.map { [.dropsEverything($0)] + findings } ?? findings
     }
 
     /// What whoever misses results wants to know: where nothing came out yet, or nothing comes in.

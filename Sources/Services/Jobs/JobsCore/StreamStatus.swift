@@ -21,6 +21,13 @@ package struct StreamStatus: Hashable, Sendable {
     /// The split that holds event time back.
     package var slowestSplit: String?
 
+    /// Complete sentences about the program and its records; each is nil if there is nothing to report.
+    package var droppingOperator: String?
+    package var missingFields: String?
+    package var eventTimeHint: String?
+    package var nilKeys: String?
+    package var changedDefinitions: String?
+
     /// Milliseconds since 1970 at which this was so.
     package var writtenAt: Int64?
     package var inputRecords: Int64?
@@ -113,7 +120,9 @@ package struct StreamStatus: Hashable, Sendable {
     private static var texts: [(name: String, path: TextPath)] {
         [
             ("warning", \.warning), ("checkpoint-problem", \.checkpointProblem), ("slowest-split", \.slowestSplit),
-            ("input", \.input), ("output", \.output),
+            ("input", \.input), ("output", \.output), ("dropping-operator", \.droppingOperator),
+            ("missing-fields", \.missingFields), ("event-time-hint", \.eventTimeHint), ("nil-keys", \.nilKeys),
+            ("changed-definitions", \.changedDefinitions),
         ]
     }
 

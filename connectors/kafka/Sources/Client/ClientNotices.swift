@@ -94,6 +94,9 @@ struct ReturnedRecord: Hashable, Sendable {
     let key: [UInt8]?
     let value: [UInt8]?
     let timestamp: Int64?
+
+    /// Encoded as `MessageHeaders`.
+    var headers: [UInt8] = []
 }
 
 /// A record that Kafka didn't take, as messages describe it.

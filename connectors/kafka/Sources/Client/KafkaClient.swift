@@ -205,6 +205,7 @@ extension ReturnedRecord {
             value: value.map { unsafe Array($0) },
             timestamp: time < 0 ? nil : time
         )
+        unsafe NativeHeaders.append(of: message, to: &self.headers)
     }
 }
 

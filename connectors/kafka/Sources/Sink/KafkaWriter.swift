@@ -115,6 +115,7 @@ final class KafkaWriter: StreamWriter {
             unsafe self.returned.withRecord(index) { key, value, timestamp in
                 unsafe backlog.append(key: key, value: value, timestamp: timestamp)
             }
+            unsafe self.returned.withHeaders(index) { unsafe backlog.appendHeaders($0) }
         }
         self.returned = backlog
         self.resentCount = 0
@@ -136,6 +137,7 @@ extension OutputBlock {
                 unsafe self.append(key: key, value: value, timestamp: record.timestamp)
             }
         }
+        unsafe record.headers.withUnsafeBytes { unsafe self.appendHeaders($0) }
     }
 
     private static func withBytes(_ bytes: [UInt8]?, _ body: (UnsafeRawBufferPointer?) -> Void) {

@@ -12,7 +12,8 @@ struct TopicProducer: ~Copyable {
         case refused(UndeliveredRecord)
     }
 
-    private static let argumentCount = 6
+    /// The last argument is the list of headers, and is left out for a record that has none.
+    private static let argumentCount = 7
 
     /// How long the library may take to report what it drops.
     private static let purgePatience = Duration.seconds(5)
@@ -56,6 +57,7 @@ struct TopicProducer: ~Copyable {
         unsafe self.arguments[3].vtype = RD_KAFKA_VTYPE_VALUE
         unsafe self.arguments[4].vtype = RD_KAFKA_VTYPE_TIMESTAMP
         unsafe self.arguments[5].vtype = RD_KAFKA_VTYPE_OPAQUE
+        unsafe self.arguments[6].vtype = RD_KAFKA_VTYPE_HEADERS
     }
 
     deinit {
@@ -94,10 +96,12 @@ struct TopicProducer: ~Copyable {
     /// Takes one record.
     ///
     /// A time that is nil, before 1970, which Kafka can't keep, or behind `now`, which it refuses, becomes that of the call.
+    /// The call takes ownership of `headers`.
     mutating func accept(
         key: UnsafeRawBufferPointer?,
         value: UnsafeRawBufferPointer?,
         timestamp: Int64?,
+        headers: OpaquePointer? = nil,
         now: Int64 = .max
     ) -> Acceptance {
         let time = timestamp ?? 0
@@ -106,11 +110,14 @@ struct TopicProducer: ~Copyable {
         unsafe self.arguments[4].u.i64 = time < 0 || time > now ? 0 : time
         // Its number, by which records that come back find their order.
         unsafe self.arguments[5].u.ptr = UnsafeMutableRawPointer(bitPattern: self.acceptedCount + 1)
-        let error = unsafe rd_kafka_produceva(self.client.handle, self.arguments, Self.argumentCount)
+        unsafe self.arguments[6].u.headers = headers
+        let count = unsafe headers == nil ? Self.argumentCount - 1 : Self.argumentCount
+        let error = unsafe rd_kafka_produceva(self.client.handle, self.arguments, count)
         guard let failure = unsafe KafkaFailure(consuming: error) else {
             self.acceptedCount += 1
             return .accepted
         }
+        if let headers = unsafe headers { unsafe rd_kafka_headers_destroy(headers) }
         // One that doesn't fit into an empty queue never will.
         if failure.code == RD_KAFKA_RESP_ERR__QUEUE_FULL.rawValue, self.pendingCount > 0 { return .full }
         let byteCount = unsafe (key?.count ?? 0) + (value?.count ?? 0)
@@ -121,8 +128,9 @@ struct TopicProducer: ~Copyable {
     mutating func accept(_ records: OutputBlock, from index: inout Int) -> Acceptance {
         let now = Self.now
         while index < records.count {
+            let headers = unsafe records.withHeaders(index) { unsafe $0.count == 0 ? nil : NativeHeaders.make($0) }
             let acceptance = unsafe records.withRecord(index) { key, value, timestamp in
-                unsafe self.accept(key: key, value: value, timestamp: timestamp, now: now)
+                unsafe self.accept(key: key, value: value, timestamp: timestamp, headers: headers, now: now)
             }
             guard acceptance == .accepted else { return acceptance }
             index += 1

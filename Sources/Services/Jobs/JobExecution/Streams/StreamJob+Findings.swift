@@ -8,11 +8,10 @@ internal import WorkerService
 extension StreamJob {
     /// Says what wasn't said yet.
     func tellFindings() {
-        let findings = self.counters.findings
+        self.tellNilKeys()
         // A wrong unit explains times from the future.
         guard
-            let text = findings.lazy.compactMap({ self.unitText($0) }).first
-                ?? findings.lazy.compactMap({ self.futureText($0) }).first
+            let text = self.unitText ?? self.counters.findings.lazy.compactMap({ self.futureText($0) }).first
         else { return }
         let isNew = self.state.withLock { state in
             guard !state.hasToldFindings else { return false }
@@ -23,9 +22,29 @@ extension StreamJob {
         if isNew { self.options.warn(text) }
     }
 
-    private func unitText(_ findings: TimeFindings) -> String? {
-        guard let unit = findings.unit else { return nil }
-        let time = findings.unitExample
+    var flowDiagnosis: FlowDiagnosis {
+        FlowDiagnosis(
+            plan: self.stream.plan,
+            source: self.source,
+            findings: self.counters.operatorFindings,
+            rejectedCount: self.counters.rejectedRecords
+        )
+    }
+
+    /// Warns once of nil keys: at the end if the input ends, because the count is final then, and otherwise at the first.
+    private func tellNilKeys() {
+        let isDue = self.state.withLock {
+            !$0.hasToldNilKeys && ($0.worker == nil || !self.endpoints.sources.areBounded)
+        }
+        guard isDue, let text = self.flowDiagnosis.nilKeys else { return }
+        self.state.withLock { $0.hasToldNilKeys = true }
+        self.options.warn(text)
+    }
+
+    var unitText: String? {
+        guard let time = self.counters.operatorFindings.first?.oddTime, let unit = TimeUnit(seemingOf: time) else {
+            return nil
+        }
         let advice =
             self.stream.plan.definition.timeExpression.map { expression in
                 "; write :time (lambda (\(expression.parameter)) \(unit.milliseconds(of: expression.body)))"

@@ -89,6 +89,10 @@ extension StreamJob {
         status.rejectedRecords = self.counters.rejectedRecords
         status.recoveryMilliseconds = state.firstRecordAt
         status.operators = self.operators(state.monitor, state.loads)
+        let flow = self.flowDiagnosis
+        (status.droppingOperator, status.missingFields) = (flow.droppingOperator, flow.missingFields)
+        (status.eventTimeHint, status.nilKeys) = (self.unitText, flow.nilKeys)
+        status.changedDefinitions = state.changedDefinitions
         guard self.options.store != nil else { return status }
         status.checkpointInterval = self.options.checkpoints.interval
         status.checkpoint = state.checkpoint?.number

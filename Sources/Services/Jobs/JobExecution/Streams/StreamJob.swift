@@ -24,6 +24,10 @@ package final class StreamJob: Sendable {
 
         /// Whether it was said what is odd about event times.
         var hasToldFindings = false
+        var hasToldNilKeys = false
+
+        /// The warning that the restored state was computed with other parameters or definitions.
+        var changedDefinitions: String?
 
         /// Whether another process that ran a part of it was lost.
         var hasLostWorker = false
@@ -142,6 +146,8 @@ package final class StreamJob: Sendable {
     private func summary() -> JobSummary {
         var figures = self.figures
         figures.note = figures.note ?? figures.status.warning
+        // The warning of a stream that does not end has only the count at the first such record.
+        if !self.endpoints.sources.areBounded { figures.note = figures.note ?? figures.status.nilKeys }
         let (phase, failure, rejected) = self.state.withLock { ($0.phase, $0.failure, $0.rejected) }
         return JobSummary(
             id: self.id,

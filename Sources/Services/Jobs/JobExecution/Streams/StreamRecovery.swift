@@ -2,6 +2,7 @@ internal import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
 internal import Engine
+internal import JobPlan
 internal import Platform
 internal import Storage
 internal import WorkerService
@@ -24,6 +25,9 @@ struct StreamRecovery {
 
     /// What people should know: a newer checkpoint was damaged.
     private(set) var note: String?
+
+    /// The warning that the restored state was computed with other parameters or definitions.
+    private(set) var changedDefinitions: String?
 
     func isFinished(_ split: String) -> Bool { self.splits[split]?.isFinished ?? false }
 
@@ -102,6 +106,7 @@ struct StreamRecovery {
                 self.start.watermark = manifest.watermark
                 self.start.stageWatermarks = manifest.stageWatermarks
                 self.manifest = manifest
+                self.changedDefinitions = Self.changedDefinitions(manifest, job, lost: lost)
                 for split in manifest.splits { self.splits[split.name] = split }
                 if !damages.isEmpty {
                     self.note = "went on from checkpoint \(number): \(damages.joined(separator: "; "))"
@@ -117,6 +122,28 @@ struct StreamRecovery {
             retry: .never,
             "no checkpoint can be read: \(damages.joined(separator: "; "))"
         )
+    }
+
+    /// The most changed definitions that a warning names.
+    private static let changeLimit = 5
+
+    private static func changedDefinitions(_ manifest: CheckpointManifest, _ job: StreamJob, lost: [String]) -> String?
+    {
+        guard let stored = manifest.fingerprints else { return nil }
+        var operators: [String] = []
+        var names: Set<String> = []
+        for id in Set(manifest.owners.map(\.operatorID)).subtracting(lost).sorted() {
+            let (before, now) = (stored[id] ?? [:], job.stream.plan.fingerprints[id] ?? [:])
+            let changed = Set(before.keys).union(now.keys).filter { before[$0] != now[$0] }
+            if !changed.isEmpty { operators.append(id) }
+            names.formUnion(changed)
+        }
+        guard !names.isEmpty else { return nil }
+        let list = names.sorted().prefix(self.changeLimit).joined(separator: ", ")
+        let rest = names.count > self.changeLimit ? " and \(names.count - self.changeLimit) more" : ""
+        return "\(list)\(rest) changed since checkpoint \(manifest.number), so the restored state of "
+            + "\(operators.joined(separator: ", ")) mixes keys or values of the old and the new program; if that is not "
+            + "intended, restore the old definitions or start without the checkpoint"
     }
 
     /// The operators whose state the job as it is now can't read, in the order of their names.

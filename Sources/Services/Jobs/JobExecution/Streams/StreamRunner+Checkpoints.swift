@@ -2,6 +2,7 @@ internal import ConnectorKit
 internal import JobsCore
 internal import CoreTypes
 internal import Engine
+internal import JobPlan
 internal import Platform
 internal import Storage
 internal import Synchronization
@@ -155,6 +156,8 @@ extension StreamRunner {
         )
         manifest.isSavepoint = self.coordinator.isLast(number)
         manifest.operators = self.job.stream.operatorShapes
+        let fingerprints = self.job.stream.plan.fingerprints.filter { !$0.value.isEmpty }
+        manifest.fingerprints = fingerprints.isEmpty ? nil : fingerprints
         manifest.deliveries = outputs.map {
             CheckpointManifest.Delivery(sink: $0.sink.rawValue, subtask: $0.subtask, token: $0.token)
         }

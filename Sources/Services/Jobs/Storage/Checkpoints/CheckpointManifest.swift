@@ -73,6 +73,11 @@ package struct CheckpointManifest: Hashable, Sendable {
 
     /// Says what the state means: the shape of each operator, in the job's own words.
     package var operators: [String: String] = [:]
+
+    /// For each operator, hashes of the parameters and definitions that computed its state; nil if they are unknown.
+    ///
+    /// They are not part of ``text``, because earlier versions refuse lines that they do not know.
+    package var fingerprints: [String: [String: UInt64]]?
     package var parallelism: Int
     package var isSavepoint = false
 
@@ -266,7 +271,7 @@ extension CheckpointManifest {
     private static func isPlain(_ byte: UInt8) -> Bool { byte > 0x20 && byte < 0x7F && byte != UInt8(ascii: "%") }
 
     /// An empty text is `%`.
-    private static func escaped(_ text: String) -> String {
+    static func escaped(_ text: String) -> String {
         if text.isEmpty { return "%" }
         var result = ""
         for byte in text.utf8 {
@@ -280,7 +285,7 @@ extension CheckpointManifest {
         return result
     }
 
-    private static func unescaped(_ text: String) -> String? {
+    static func unescaped(_ text: String) -> String? {
         if text == "%" { return "" }
         guard text.utf8.contains(UInt8(ascii: "%")) else { return text }
         var bytes: [UInt8] = []

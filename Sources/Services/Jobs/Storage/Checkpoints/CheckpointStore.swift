@@ -96,6 +96,7 @@ extension CheckpointStore {
 /// | `blobs/`              | pieces of state, each file called by the hash of its content  |
 /// | `checkpoint-N/`       | checkpoint N, and where it is a savepoint, its blobs          |
 /// | `checkpoint-N/manifest` | ``CheckpointManifest``, written last: N exists               |
+/// | `checkpoint-N/fingerprints` | hashes of the definitions that computed its state       |
 /// | `delivered-SINK`      | the number of the checkpoint that was delivered last to a sink |
 /// | `lineage`             | the name of this life of the job                              |
 /// | `outbox/`             | records that a checkpoint holds and that aren't delivered     |
@@ -161,6 +162,7 @@ package struct DiskCheckpointStore: CheckpointStore {
     func writeManifest(_ manifest: CheckpointManifest) throws(EnvironmentError) {
         let directory = self.path(manifest.number)
         let path = "\(directory)/\(Self.manifestName)"
+        try self.writeFingerprints(of: manifest)
         try? self.disk.remove("\(path).new")
         let file = try self.disk.createFile("\(path).new")
         let bytes = Array(manifest.text.utf8)
@@ -262,7 +264,8 @@ package struct DiskCheckpointStore: CheckpointStore {
                 Result { () throws(EnvironmentError) in try unsafe file.read(at: 0, into: buffer) }
             }
             bytes.removeLast(bytes.count - (try result.get()))
-            let manifest = try CheckpointManifest(parsing: bytes)
+            var manifest = try CheckpointManifest(parsing: bytes)
+            manifest.fingerprints = self.fingerprints(of: number)
             guard manifest.number == number else { throw CheckpointError.damaged(path, "it is that of another one") }
             return manifest
         } catch let error as CheckpointError {
@@ -357,7 +360,7 @@ package struct DiskCheckpointStore: CheckpointStore {
 
     /// Whether a file among blobs, or in the directory of a checkpoint, is called as those that are written here.
     private static func isOwn(_ name: String) -> Bool {
-        name == self.manifestName || name.hasSuffix(".blob") || name.hasSuffix(".new")
+        name == self.manifestName || name == self.fingerprintsName || name.hasSuffix(".blob") || name.hasSuffix(".new")
     }
 
     package func removeLeftovers() {

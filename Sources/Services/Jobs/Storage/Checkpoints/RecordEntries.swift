@@ -8,13 +8,24 @@ package import ConnectorKit
 /// |     4 | length of the value, LE; all ones for a tombstone          |
 /// |     8 | timestamp in milliseconds since 1970, LE; its minimum: none |
 /// |     – | the key, then the value                                    |
+///
+/// An entry with headers is preceded by ``headersMark``, the length of its ``MessageHeaders`` in 4 bytes, and these.
 package enum RecordEntries {
+    /// No key has this length, so earlier versions report such an entry as cut off.
+    private static let headersMark = UInt32.max - 1
+
     /// Bytes that end inside an entry.
     package struct Truncated: Error, Hashable, Sendable {
         package init() {}
     }
 
     package static func append(_ index: Int, of records: OutputBlock, to bytes: inout [UInt8]) {
+        unsafe records.withHeaders(index) { headers in
+            guard headers.count > 0 else { return }
+            self.append(self.headersMark, to: &bytes)
+            self.append(UInt32(headers.count), to: &bytes)
+            unsafe bytes.append(contentsOf: headers)
+        }
         unsafe records.withRecord(index) { key, value, timestamp in
             self.append(unsafe key.map { UInt32($0.count) } ?? .max, to: &bytes)
             self.append(unsafe value.map { UInt32($0.count) } ?? .max, to: &bytes)
@@ -42,7 +53,12 @@ package enum RecordEntries {
         /// - Returns: False at the end.
         package mutating func next(into block: OutputBlock) throws(Truncated) -> Bool {
             guard self.offset < self.content.count else { return false }
-            let keyCount = try self.number(UInt32.self)
+            var keyCount = try self.number(UInt32.self)
+            var headers: Range<Int>?
+            if keyCount == RecordEntries.headersMark {
+                headers = try self.headers()
+                keyCount = try self.number(UInt32.self)
+            }
             let valueCount = try self.number(UInt32.self)
             let timestamp = try self.number(Int64.self)
             let key = try self.range(keyCount)
@@ -53,8 +69,18 @@ package enum RecordEntries {
                     value: value.map { unsafe UnsafeRawBufferPointer(rebasing: bytes[$0]) },
                     timestamp: timestamp == .min ? nil : timestamp
                 )
+                if let headers { unsafe block.appendHeaders(UnsafeRawBufferPointer(rebasing: bytes[headers])) }
             }
             return true
+        }
+
+        private mutating func headers() throws(Truncated) -> Range<Int> {
+            guard let range = try self.range(try self.number(UInt32.self)), !range.isEmpty else { throw Truncated() }
+            let isWhole = unsafe self.content.withUnsafeBytes { bytes in
+                unsafe MessageHeaders.forEach(in: UnsafeRawBufferPointer(rebasing: bytes[range])) { _, _ in }
+            }
+            guard isWhole else { throw Truncated() }
+            return range
         }
 
         private mutating func number<Number: FixedWidthInteger & BitwiseCopyable>(

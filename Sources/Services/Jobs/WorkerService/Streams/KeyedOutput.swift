@@ -33,6 +33,8 @@ protocol KeyedOutput: AnyObject {
     /// Sends everything that is ready, however full the next stage is.
     func pushAll()
 
+    var flow: StepFlow { get }
+
     /// Records that its functions failed on.
     var rejectedCount: Int { get }
     var rejectedExamples: [RejectedRecord] { get }
@@ -80,6 +82,7 @@ final class StageOutput: KeyedOutput {
     func push(throughBarrier checkpoint: Int64) { self.channels.push(throughBarrier: checkpoint) }
     func pushAll() { self.channels.pushAll() }
 
+    var flow: StepFlow { self.stage.flow }
     var rejectedCount: Int { self.stage.figures.rejected }
     var rejectedExamples: [RejectedRecord] { self.stage.rejectedExamples }
 }
@@ -103,6 +106,7 @@ final class SinkOutput: KeyedOutput {
     func push(throughBarrier checkpoint: Int64) {}
     func pushAll() {}
 
+    var flow: StepFlow { self.stage.flow }
     var rejectedCount: Int { self.stage.rejectedCount }
     var rejectedExamples: [RejectedRecord] { self.stage.rejectedExamples }
 }

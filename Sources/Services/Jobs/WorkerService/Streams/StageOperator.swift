@@ -168,13 +168,18 @@ struct KeyedOperator: StageOperator, ~Copyable {
     mutating func settle(_ checkpoint: Int64, isStored: Bool) { self.stage.settle(checkpoint, isStored: isStored) }
 
     var figures: StageFigures {
-        StageFigures(
+        var findings = OperatorFindings()
+        findings.takenCount = Int64(self.stage.takenCount)
+        findings.nilKeyCount = Int64(self.stage.nilKeyCount)
+        findings.steps = self.output.flow
+        return StageFigures(
             firings: self.stage.firingCount,
             late: self.stage.lateCount,
             rejected: self.stage.rejectedCount + self.output.rejectedCount,
             spills: self.stage.spills,
             bytes: (self.stage.stateBytes, self.stage.spilledBytes),
-            keyCount: self.stage.keyCount
+            keyCount: self.stage.keyCount,
+            findings: findings
         )
     }
 

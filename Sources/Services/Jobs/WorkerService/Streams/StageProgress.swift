@@ -13,6 +13,9 @@ struct StageFigures {
 
     /// Where the first open window ends.
     var nextOpenEnd: Int64?
+
+    /// Nil for a window.
+    var findings: OperatorFindings?
 }
 
 /// Tells a stream's counters what a stage has done since they were last told.
@@ -35,6 +38,7 @@ struct StageProgress {
         )
         counters.addSpills(now.spills.tables - self.told.spills.tables, now.spills.bytes - self.told.spills.bytes)
         counters.setState(self.slot, bytes: now.bytes, keyCount: now.keyCount, nextOpenEnd: now.nextOpenEnd)
+        if let findings = now.findings { counters.setFindings(findings, slot: self.slot) }
         self.told = now
     }
 }

@@ -25,6 +25,9 @@ package final class StreamCounters: Sendable {
     /// One for each subtask: those that read come first, then those of each stage behind them.
     let meters: [SubtaskMeter]
 
+    /// In the order of ``meters``.
+    let observed: Mutex<[OperatorFindings]>
+
     /// What a subtask of a stage with state keeps.
     struct State: Hashable, Sendable {
         var bytes = 0
@@ -53,6 +56,16 @@ package final class StreamCounters: Sendable {
         self.states = Mutex(Array(repeating: State(), count: parallelism * stageCount))
         self.perSubtask = Mutex(Array(repeating: PerSubtask(), count: parallelism))
         self.meters = (0..<parallelism * (1 + stageCount)).map { _ in SubtaskMeter() }
+        self.observed = Mutex(Array(repeating: OperatorFindings(), count: parallelism * (1 + stageCount)))
+    }
+
+    /// What the subtasks of each operator have observed together, the one that reads first.
+    package var operatorFindings: [OperatorFindings] {
+        let parallelism = self.perSubtask.withLock { $0.count }
+        let all = self.observed.withLock { $0 }
+        return stride(from: 0, to: all.count, by: parallelism).map { first in
+            all[first..<first + parallelism].reduce(into: OperatorFindings()) { $0.add($1) }
+        }
     }
 
     /// What the subtasks of each operator have done together, the one that reads first.
@@ -209,7 +222,10 @@ package final class StreamCounters: Sendable {
         }
     }
 
+    func setFlow(_ subtask: Int, _ flow: StepFlow) { self.observed.withLock { $0[subtask].steps = flow } }
+
     func setTimes(_ subtask: Int, reached: Int64, _ findings: TimeFindings) {
+        if findings.unit != nil { self.observed.withLock { $0[subtask].oddTime = findings.unitExample } }
         self.perSubtask.withLock { subtasks in
             subtasks[subtask].reached = reached
             subtasks[subtask].findings = findings
@@ -229,6 +245,11 @@ package final class StreamCounters: Sendable {
 
     /// `slot` counts the subtasks of all stages behind the one that reads.
     func meter(slot: Int) -> SubtaskMeter { self.meters[self.perSubtask.withLock { $0.count } + slot] }
+
+    func setFindings(_ findings: OperatorFindings, slot: Int) {
+        let place = self.perSubtask.withLock { $0.count } + slot
+        self.observed.withLock { $0[place] = findings }
+    }
 
     func setState(_ slot: Int, bytes: (memory: Int, disk: Int64), keyCount: Int, nextOpenEnd: Int64? = nil) {
         let state = State(

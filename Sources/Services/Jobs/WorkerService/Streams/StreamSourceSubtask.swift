@@ -147,6 +147,7 @@ final class StreamSourceSubtask: StreamSubtask {
             case .tick(let now):
                 self.input.findIdle(&self.stage, now: now, idleAfter: self.idleAfter)
                 self.setHorizon()
+                self.stage.refillProbe()
                 self.isForced = true
                 self.openTicks += 1
                 self.findEarly(now)
@@ -306,6 +307,7 @@ final class StreamSourceSubtask: StreamSubtask {
         self.counted = figures
         self.counters.setWarning(self.id.index, self.input.warning)
         self.counters.setTimes(self.id.index, reached: self.stage.clock.current, self.stage.clock.findings)
+        self.counters.setFlow(self.id.index, self.stage.flow)
         self.counters.setWaiting(self.id.index, self.stage.gathered, self.input.silent)
         let slowest = self.stage.clock.slowest
         self.counters.setSource(

@@ -20,6 +20,9 @@ package struct CounterReport: Hashable, Sendable {
     /// How far behind its reading subtasks are, where some wait for others.
     var leastTimes: [Int: Int64]
 
+    /// By the place of the subtask's meter; the last part of a message, which earlier versions do not send.
+    var findings: [Int: OperatorFindings] = [:]
+
     static let sumCount = 10
 }
 
@@ -39,7 +42,10 @@ extension StreamCounters {
                 self.meters.indices.filter { subtasks.contains($0 % parallelism) }.map { ($0, self.meters[$0].figures) }
             ) { $1 },
             blocked: self.blocked.withLock { $0 },
-            leastTimes: leastTimes.isEmpty ? [:] : Dictionary(subtasks.map { ($0, leastTimes[$0]) }) { $1 }
+            leastTimes: leastTimes.isEmpty ? [:] : Dictionary(subtasks.map { ($0, leastTimes[$0]) }) { $1 },
+            findings: self.observed.withLock { all in
+                Dictionary(all.indices.filter { subtasks.contains($0 % parallelism) }.map { ($0, all[$0]) }) { $1 }
+            }
         )
     }
 
@@ -54,6 +60,9 @@ extension StreamCounters {
         }
         for (place, figures) in report.meters where self.meters.indices.contains(place) {
             self.meters[place].store(figures)
+        }
+        self.observed.withLock { all in
+            for (place, findings) in report.findings where all.indices.contains(place) { all[place] = findings }
         }
         self.blocked.withLock { $0 = $0.subtracting(known?.blocked ?? []).union(report.blocked) }
     }
@@ -84,6 +93,11 @@ extension CounterReport {
         writer.write(self.leastTimes.sorted { $0.key < $1.key }) { align, writer in
             writer.write(UInt32(align.key))
             writer.write(align.value)
+        }
+        guard !self.findings.isEmpty else { return }
+        writer.write(self.findings.sorted { $0.key < $1.key }) { findings, writer in
+            writer.write(UInt32(findings.key))
+            findings.value.write(to: &writer)
         }
     }
 
@@ -121,6 +135,12 @@ extension CounterReport {
             (Int(try reader.read(UInt32.self)), try reader.read(Int64.self))
         }
         self.leastTimes = Dictionary(leastTimes) { $1 }
+        guard reader.count > 0 else { return }
+        let findings = try reader.readArray { reader throws(MessageError) in
+            (Int(try reader.read(UInt32.self)), try OperatorFindings(from: &reader))
+        }
+        guard !findings.isEmpty else { throw .invalid("the findings of operators", offset: reader.position) }
+        self.findings = Dictionary(findings) { $1 }
     }
 }
 

@@ -1,0 +1,138 @@
+internal import ConnectorKit
+internal import JobPlan
+
+/// The key and the headers of a source message, which travel with its records to a sink that keeps them.
+///
+/// | bytes | field                                     |
+/// | ----: | ----------------------------------------- |
+/// |     4 | ``mark``                                  |
+/// |     4 | length of the key, LE; all ones for none  |
+/// |     – | the key, then the `MessageHeaders`        |
+struct MessageMetadata {
+    /// Distinguishes it from the text of a late record, which has the same place in a row; no UTF-8 starts with 0xFF.
+    private static let mark: UInt32 = 0x014D_57FF
+    private static let prefixBytes = 8
+
+    let key: Bytes?
+    let headers: Bytes
+
+    /// Returns nil if the bytes are not metadata.
+    init?(_ bytes: Bytes) {
+        guard bytes.count >= Self.prefixBytes, bytes.littleEndian(UInt32.self, at: 0) == Self.mark else { return nil }
+        let keyCount = bytes.littleEndian(UInt32.self, at: 4)
+        let end = Self.prefixBytes + (keyCount == .max ? 0 : Int(keyCount))
+        guard end <= bytes.count else { return nil }
+        self.key = keyCount == .max ? nil : bytes.slice(Self.prefixBytes, end)
+        self.headers = bytes.slice(end, bytes.count)
+    }
+
+    /// Encodes the metadata of one message at a time.
+    struct Encoder: ~Copyable {
+        private var buffer = ByteBuffer()
+        private var headers: [UInt8] = []
+
+        /// Returns bytes that are valid until the next call; nil if there is neither a key nor a header.
+        ///
+        /// The headers are left out if `reader` is nil.
+        mutating func encode(_ message: StreamMessage, of reader: (any HeaderListingReader)?) -> Bytes? {
+            // The key of a change in the store is in the engine's own encoding.
+            guard !message.isEncodedValue else { return nil }
+            if let reader {
+                self.headers.removeAll(keepingCapacity: true)
+                reader.appendHeaders(of: message, to: &self.headers)
+            }
+            let hasHeaders = reader != nil && !self.headers.isEmpty
+            guard unsafe message.key != nil || hasHeaders else { return nil }
+            self.buffer.removeAll()
+            self.buffer.append(littleEndian: MessageMetadata.mark)
+            self.buffer.append(littleEndian: unsafe message.key.map { UInt32($0.count) } ?? .max)
+            if let key = unsafe message.key { unsafe Self.append(key, to: &self.buffer) }
+            if hasHeaders { unsafe self.headers.withUnsafeBytes { unsafe Self.append($0, to: &self.buffer) } }
+            return self.buffer.bytes
+        }
+
+        private static func append(_ bytes: UnsafeRawBufferPointer, to buffer: inout ByteBuffer) {
+            guard let start = unsafe bytes.baseAddress?.assumingMemoryBound(to: UInt8.self) else { return }
+            buffer.append(unsafe Bytes(start: start, count: bytes.count))
+        }
+    }
+}
+
+/// Formats the records of a sink, and gives them the key and the headers that its options ask for.
+struct MessageFormatter: ~Copyable {
+    var formatter: StreamFormatter
+    private let options: MessageOptions
+    let writesHeaders: Bool
+    private var headers: [UInt8] = []
+    private var text = ByteBuffer()
+
+    init(_ formatter: consuming StreamFormatter, options: MessageOptions) {
+        self.formatter = formatter
+        self.options = options
+        self.writesHeaders = options.keptHeaders != .nothing || !options.headers.isEmpty
+    }
+
+    /// Appends a record, or nothing if the call fails.
+    @inline(__always)
+    mutating func append(
+        key: Value,
+        value: Value,
+        groupKey: Value,
+        source: MessageMetadata?,
+        timestamp: Int64,
+        to block: OutputBlock
+    ) throws(ValueWalkError) {
+        let groupKey = self.options.keepsKey ? source?.key.map { Value(.string, text: $0) } ?? .nil : groupKey
+        if self.writesHeaders { try self.makeHeaders(of: value, source) }
+        try self.formatter.append(key: key, value: value, groupKey: groupKey, timestamp: timestamp, to: block)
+        if self.writesHeaders { unsafe self.headers.withUnsafeBytes { unsafe block.appendHeaders($0) } }
+    }
+
+    private mutating func makeHeaders(of record: Value, _ source: MessageMetadata?) throws(ValueWalkError) {
+        self.headers.removeAll(keepingCapacity: true)
+        if let source, self.options.keptHeaders != .nothing {
+            let options = self.options
+            unsafe MessageHeaders.forEach(in: UnsafeRawBufferPointer(source.headers.buffer)) { name, value in
+                guard unsafe options.keepsHeader(name) else { return }
+                unsafe MessageHeaders.append(name: name, value: value, to: &self.headers)
+            }
+        }
+        for (name, value) in self.options.headers {
+            self.text.removeAll()
+            switch value {
+            case .text(let bytes): for byte in bytes { self.text.append(byte) }
+            case .field(let field):
+                guard let found = record.field(named: field), !found.has(.nil) else { continue }
+                if found.isText {
+                    self.text.append(found.text)
+                } else {
+                    var json = ValueJSON()
+                    try json.append(found, to: &self.text)
+                }
+            }
+            let text = unsafe UnsafeRawBufferPointer(self.text.bytes.buffer)
+            unsafe name.withUnsafeBytes { unsafe MessageHeaders.append(name: $0, value: text, to: &self.headers) }
+        }
+    }
+}
+
+extension MessageOptions {
+    /// A header that the sink writes itself replaces those of the source message with its name.
+    fileprivate func keepsHeader(_ name: UnsafeRawBufferPointer) -> Bool {
+        if self.headers.contains(where: { unsafe $0.name.elementsEqual(name) }) { return false }
+        guard case .named(let names) = self.keptHeaders else { return true }
+        return names.contains { unsafe $0.elementsEqual(name) }
+    }
+}
+
+extension Value {
+    /// Returns the value of a map for a string or keyword; nil if this is no map or has no such key.
+    func field(named name: [UInt8]) -> Value? {
+        guard self.has(.map) else { return nil }
+        for index in 0..<self.count {
+            let key = self.pairs[2 * index]
+            if key.isTextKey, unsafe name.elementsEqual(key.text.buffer) { return self.pairs[2 * index + 1] }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,175 @@
+internal import ConnectorKit
+internal import FluentSyntax
+internal import JobPlan
+
+/// The records that have entered and left the steps of one subtask, and what a sample of them has shown.
+package struct StepFlow: Hashable, Sendable {
+    package var received: Int64 = 0
+    package var passed: Int64 = 0
+
+    /// The sampled records that are maps, and a bit for each of ``StepProbe/fields`` that one of them has.
+    package var examined: Int64 = 0
+    package var seenFields: UInt64 = 0
+
+    /// The fields of the first sampled record, separated by commas.
+    package var exampleFields = ""
+
+    /// A bit for each of ``StepProbe/steps`` that has dropped a sampled record.
+    package var droppingSteps: UInt64 = 0
+
+    package init() {}
+
+    /// Adds the flow of another subtask.
+    package mutating func add(_ other: StepFlow) {
+        self.received &+= other.received
+        self.passed &+= other.passed
+        self.examined &+= other.examined
+        self.seenFields |= other.seenFields
+        self.droppingSteps |= other.droppingSteps
+        if self.exampleFields.isEmpty { self.exampleFields = other.exampleFields }
+    }
+}
+
+/// A ``StepProbe``, compiled.
+struct ProbeFunctions: Sendable {
+    var fields: [[UInt8]] = []
+    var trace: FunctionIndex?
+
+    init() {}
+
+    init(_ probe: StepProbe?, _ compiler: inout ProgramCompiler) throws(CompilationError) {
+        self.fields = probe?.fields.map { Array($0.name.utf8) } ?? []
+        self.trace = try probe?.trace.map { closure throws(CompilationError) in try compiler.add(closure) }
+    }
+}
+
+/// Examines a sample of records for as long as a field has not been seen or no record has passed.
+///
+/// A healthy stream stops sampling after its first records.
+struct RecordProbe {
+    /// The records that are examined at the start, and after each refill.
+    private static let initialBudget = 1_000
+    private static let refillBudget = 32
+
+    /// An operator without clock ticks refills its budget after this many records.
+    private static let refillRecords = 16_384
+    private static let exampleFieldLimit = 20
+    private static let exampleNameBytesLimit = 40
+
+    private let functions: ProbeFunctions
+    private var budget = Self.initialBudget
+    private var recordsSinceRefill = 0
+    private var unseenCount: Int
+    private var sample = StepFlow()
+
+    init(_ functions: ProbeFunctions) {
+        self.functions = functions
+        self.unseenCount = functions.fields.count
+    }
+
+    /// Whether the next record is examined; `pairs` counts what has passed so far.
+    @inline(__always)
+    func isDue(pairs: Int) -> Bool {
+        self.budget > 0 && (self.unseenCount > 0 || (pairs == 0 && self.functions.trace != nil))
+    }
+
+    mutating func refill() { self.budget = max(self.budget, Self.refillBudget) }
+
+    /// Refills the budget often enough that all records of a slow stream are examined.
+    mutating func refill(afterRecords count: Int) {
+        self.recordsSinceRefill += count
+        guard count < Self.refillBudget || self.recordsSinceRefill >= Self.refillRecords else { return }
+        self.recordsSinceRefill = 0
+        self.budget = max(self.budget, min(count, Self.refillBudget))
+    }
+
+    /// Takes a record that the map has processed; nil stands for one that cannot be examined.
+    mutating func examine<Host: MachineHost & ~Copyable>(
+        _ record: Value?,
+        isDropped: Bool,
+        with machine: inout Machine<Host>
+    ) {
+        self.budget -= 1
+        guard let record else { return }
+        if record.has(.map) { self.noteFields(of: record) }
+        guard isDropped, let trace = self.functions.trace else { return }
+        machine.beginCalls()
+        // The map has reported any error of these steps.
+        guard let count = try? machine.call(trace, record), count.has(.integer) else { return }
+        self.sample.droppingSteps |= 1 << count.integer
+    }
+
+    private mutating func noteFields(of record: Value) {
+        if self.sample.examined == 0 {
+            let keys = (0..<min(record.count, Self.exampleFieldLimit)).map { record.pairs[2 * $0] }.filter(\.isText)
+            let names = keys.map { $0.text.slice(0, min($0.text.count, Self.exampleNameBytesLimit)).string }
+            self.sample.exampleFields = names.joined(separator: ", ")
+        }
+        self.sample.examined += 1
+        for (index, name) in self.functions.fields.enumerated() where self.sample.seenFields & 1 << index == 0 {
+            guard record.field(named: name) != nil else { continue }
+            self.noteSeen(index)
+        }
+    }
+
+    /// Records that a field has a value that is not in the text of the record, such as the name of a folder.
+    mutating func noteField(named name: String) {
+        for (index, field) in self.functions.fields.enumerated() where self.sample.seenFields & 1 << index == 0 {
+            if field.elementsEqual(name.utf8) { self.noteSeen(index) }
+        }
+    }
+
+    private mutating func noteSeen(_ index: Int) {
+        self.sample.seenFields |= 1 << index
+        self.unseenCount -= 1
+    }
+
+    func flow(received: Int, passed: Int) -> StepFlow {
+        var flow = self.sample
+        (flow.received, flow.passed) = (Int64(received), Int64(passed))
+        return flow
+    }
+}
+
+extension StreamMapStage {
+    package var flow: StepFlow { self.probe.flow(received: self.figures.records, passed: self.figures.pairs) }
+
+    /// Allows the examination of some more records; called at each tick of the clock.
+    package mutating func refillProbe() { self.probe.refill() }
+
+    /// Processes records one at a time while they are to be examined, at most `left`, which is decremented.
+    ///
+    /// - Returns: False if the block is done.
+    mutating func examineRecords(_ left: inout Int) throws(EngineError) -> Bool {
+        while left > 0, self.probe.isDue(pairs: self.figures.pairs) {
+            left -= 1
+            let before = self.figures
+            guard try self.nextRecord() else {
+                self.takePairs()
+                self.input = .none
+                return false
+            }
+            let isProcessed = self.figures.records > before.records && self.figures.rejected == before.rejected
+            let record = isProcessed ? self.lastRecord() : nil
+            self.probe.examine(record, isDropped: self.figures.pairs == before.pairs, with: &self.machine)
+        }
+        return true
+    }
+
+    /// The whole record that was processed last; nil for a tombstone, and if only some columns were decoded.
+    private mutating func lastRecord() -> Value? {
+        var box = self.messageDecoder
+        switch self.input {
+        case .block(let split): box = self.decoders[split]
+        case .messages(let block, let next): if unsafe block[next - 1].value == nil { return nil }
+        case .none, .records: break
+        }
+        guard box.hasFields else { return box.record }
+        for (index, field) in (self.decode.fields ?? []).enumerated() where !field.isOptional {
+            if !box.field(index).has(.nil) { self.probe.noteField(named: field.name) }
+        }
+        guard case .json = self.decode.format else { return nil }
+        // A record that was decoded in part may be invalid elsewhere.
+        return try? JSONReader.read(box.rawBytes, in: &self.machine.workspace.arena)
+    }
+}

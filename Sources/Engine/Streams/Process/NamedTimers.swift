@@ -1,0 +1,226 @@
+internal import FluentSyntax
+
+/// The calls of `set-timer` and `clear-timer` with a name that one call of a function has made, in their order.
+struct NamedTimerChanges: ~Copyable {
+    private var names = ByteBuffer()
+    private var changes: [(start: Int, end: Int, time: Int64?)] = []
+
+    /// The place of the last of them in the program.
+    private(set) var range = SourceRange(start: 0, end: 0)
+
+    var count: Int { self.changes.count }
+    var isEmpty: Bool { self.changes.isEmpty }
+
+    /// The encoded name, and the new time, which is nil if the timer is cleared.
+    subscript(index: Int) -> (name: Bytes, time: Int64?) {
+        let change = self.changes[index]
+        return (self.names.slice(change.start, change.end), change.time)
+    }
+
+    mutating func append(
+        _ name: Value,
+        time: Int64?,
+        by builtin: Builtin,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        let start = self.names.count
+        var reason: String?
+        do { try ValueCodec.encodeKey(name, into: &self.names) } catch {
+            reason = "the name must be a value that can be stored"
+        }
+        if name.has(.nil) { reason = "the name of a timer cannot be nil" }
+        if self.names.count - start > ProcessLimits.timerNameBytes {
+            reason = "the name of a timer has at most \(ProcessLimits.timerNameBytes) bytes"
+        }
+        if self.count >= ProcessLimits.timers { reason = "one call changes at most \(ProcessLimits.timers) timers" }
+        if let reason {
+            self.names.truncate(to: start)
+            throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
+        }
+        self.changes.append((start, self.names.count, time))
+        self.range = range
+    }
+
+    mutating func removeAll() {
+        guard !self.changes.isEmpty else { return }
+        self.names.removeAll()
+        self.changes.removeAll(keepingCapacity: true)
+    }
+}
+
+/// The named timers of one key.
+///
+/// The store knows only the times of a key's timers. The names are stored in front of the key's state, so that they are
+/// spilled, checkpointed and rescaled with it. A key without named timers has the plain state.
+///
+/// | bytes      | field                                                                  |
+/// | ---------- | ---------------------------------------------------------------------- |
+/// | u8         | ``mark``, with which no value starts                                   |
+/// | i64        | the event time at which the state was written                          |
+/// | u32        | the number of timers                                                   |
+/// | each timer | i64 time, u32 length and encoding of the name, in the order of setting |
+/// | –          | the state; nothing if the key has none                                 |
+///
+/// An entry with an empty name stands for a timer without a name that shares its time with a named one.
+struct NamedTimers: ~Copyable {
+    private struct Entry {
+        let time: Int64
+        let start: Int
+        let end: Int
+
+        var isNamed: Bool { self.end > self.start }
+    }
+
+    private static let mark: UInt8 = 0xF0
+
+    /// The most bytes that precede the state.
+    static let bytesLimit = 13 + ProcessLimits.namedTimers * (2 * 12 + ProcessLimits.timerNameBytes)
+
+    private var entries: [Entry] = []
+    private var names = ByteBuffer()
+    private var encoding = ByteBuffer()
+
+    /// Whether the key had named timers when it was loaded.
+    private(set) var isStored = false
+
+    /// Before ``settle()``, the times that have lost a timer; after it, those that the store must remove.
+    private(set) var releasedTimes: [Int64] = []
+
+    /// Reads what the store has for a key, and returns the state in it.
+    @inline(__always)
+    mutating func load(_ stored: StoredState?) throws(ValueDecodingError) -> StoredState? {
+        if self.isStored || self.names.count > 0 { self.reset() }
+        guard let stored, stored.value.count > 0, stored.value[0] == Self.mark else { return stored }
+        return try self.decode(stored.value)
+    }
+
+    private mutating func reset() {
+        self.isStored = false
+        self.entries.removeAll(keepingCapacity: true)
+        self.releasedTimes.removeAll(keepingCapacity: true)
+        self.names.removeAll()
+    }
+
+    private mutating func decode(_ bytes: Bytes) throws(ValueDecodingError) -> StoredState? {
+        self.isStored = true
+        var reader = StateReader(bytes, from: 1)
+        let writtenAt = try Self.time(&reader)
+        let count = try reader.number(UInt32.self)
+        guard count <= 2 * ProcessLimits.namedTimers else { throw .impossible(offset: reader.offset) }
+        for _ in 0..<count {
+            let time = try Self.time(&reader)
+            self.append(try reader.bytes(), at: time)
+        }
+        guard reader.remainingCount > 0 else { return nil }
+        return StoredState(value: bytes.slice(reader.offset, bytes.count), writtenAt: writtenAt)
+    }
+
+    private static func time(_ reader: inout StateReader) throws(ValueDecodingError) -> Int64 {
+        let time = try reader.number(Int64.self)
+        guard (-SliceGrid.timeLimit...SliceGrid.timeLimit).contains(time) else {
+            throw .impossible(offset: reader.offset)
+        }
+        return time
+    }
+
+    private mutating func append(_ name: Bytes?, at time: Int64) {
+        let start = self.names.count
+        if let name { self.names.append(name) }
+        self.entries.append(Entry(time: time, start: start, end: self.names.count))
+    }
+
+    private func index(of name: Bytes) -> Int? {
+        self.entries.firstIndex { Bytes.areEqual(self.names.slice($0.start, $0.end), name) }
+    }
+
+    var earliestTime: Int64? { self.entries.lazy.filter(\.isNamed).map(\.time).min() }
+
+    func hasTimer(at time: Int64) -> Bool { self.entries.contains { $0.time == time && $0.isNamed } }
+
+    /// Removes the named timer that was set first for a time, and returns its name, which is valid until the next `set`.
+    mutating func take(at time: Int64) -> Bytes? {
+        guard let index = self.entries.firstIndex(where: { $0.time == time && $0.isNamed }) else { return nil }
+        let entry = self.entries.remove(at: index)
+        self.releasedTimes.append(time)
+        return self.names.slice(entry.start, entry.end)
+    }
+
+    mutating func clear(_ name: Bytes) {
+        guard let index = self.index(of: name) else { return }
+        self.releasedTimes.append(self.entries.remove(at: index).time)
+    }
+
+    /// Adds a timer whose name is not set; `isTimeTaken` says whether the store had a timer at that time already.
+    mutating func set(_ name: Bytes, at time: Int64, isTimeTaken: Bool) {
+        if isTimeTaken, !self.isListed(time) { self.append(nil, at: time) }
+        self.append(name, at: time)
+    }
+
+    /// Records a timer without a name, if named ones have or had its time.
+    mutating func noteUnnamed(at time: Int64) {
+        guard self.isListed(time), !self.entries.contains(where: { $0.time == time && !$0.isNamed }) else { return }
+        self.append(nil, at: time)
+    }
+
+    /// Whether the entries account for the store's timer at this time.
+    private func isListed(_ time: Int64) -> Bool {
+        self.entries.contains { $0.time == time } || self.releasedTimes.contains(time)
+    }
+
+    /// Decides which times have no timer left; a timer without a name that remains alone needs no entry.
+    mutating func settle() {
+        var keptCount = 0
+        for index in self.releasedTimes.indices {
+            let time = self.releasedTimes[index]
+            guard !self.entries.contains(where: { $0.time == time }), !self.releasedTimes[..<keptCount].contains(time)
+            else { continue }
+            self.releasedTimes[keptCount] = time
+            keptCount += 1
+        }
+        self.releasedTimes.removeLast(self.releasedTimes.count - keptCount)
+        for index in self.entries.indices.reversed() where !self.entries[index].isNamed {
+            if !self.hasTimer(at: self.entries[index].time) { self.entries.remove(at: index) }
+        }
+    }
+
+    /// Checks that the changes leave the key within its limits; `timerCount` counts the times that it has or gets otherwise.
+    func checkLimit(_ changes: borrowing NamedTimerChanges, store timerCount: Int) throws(EvaluationError) {
+        let count = self.entries.count(where: \.isNamed)
+        if count + changes.count <= ProcessLimits.namedTimers, timerCount + changes.count <= ProcessLimits.timers {
+            return
+        }
+        var names = Set(self.entries.filter(\.isNamed).map { self.names.slice($0.start, $0.end).array })
+        for index in 0..<changes.count {
+            let (name, time) = changes[index]
+            if time == nil { names.remove(name.array) } else { names.insert(name.array) }
+        }
+        let times = Set(self.entries.map(\.time)).count - self.entries.count { !$0.isNamed }
+        guard names.count > ProcessLimits.namedTimers || timerCount - times + names.count > ProcessLimits.timers else {
+            return
+        }
+        let reason =
+            "a key can't have more than \(ProcessLimits.namedTimers) named timers, or \(ProcessLimits.timers) timers in all"
+        throw EvaluationError(.invalidArgument(operation: Builtin.setTimer.name, reason: reason), at: changes.range)
+    }
+
+    /// Returns what the store keeps for a key with these timers and a state; nil if that is nothing.
+    mutating func encode(with state: StoredState?) -> StoredState? {
+        self.encoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
+        // The names must outlive a `:ttl` until their timers have fired.
+        var keptFrom = state?.writtenAt
+        if !self.entries.isEmpty {
+            self.encoding.append(Self.mark)
+            self.encoding.append(littleEndian: state?.writtenAt ?? 0)
+            self.encoding.append(littleEndian: UInt32(self.entries.count))
+        }
+        for entry in self.entries {
+            keptFrom = max(keptFrom ?? entry.time, entry.time)
+            self.encoding.append(littleEndian: entry.time)
+            self.encoding.append(littleEndian: UInt32(entry.end - entry.start))
+            self.encoding.append(self.names.slice(entry.start, entry.end))
+        }
+        if let state { self.encoding.append(state.value) }
+        guard let keptFrom else { return nil }
+        return StoredState(value: self.encoding.bytes, writtenAt: keptFrom)
+    }
+}

@@ -1,0 +1,158 @@
+internal import ConnectorKit
+internal import FluentSyntax
+
+/// Calls `on-event` and `on-timer`, and applies what they did to the state and the timers of their key.
+extension ProcessStage where Store: ~Copyable {
+    /// Calls `on-event`.
+    ///
+    /// - Returns: False if a timer has fired instead, so that the record must be taken again.
+    mutating func process(
+        _ record: Bytes,
+        _ metadata: Bytes?,
+        at time: Int64,
+        of key: StateKey,
+        _ onEvent: FunctionIndex
+    ) throws(EngineError) -> Bool {
+        let stored = try self.load(key)
+        if self.named.isStored, try self.fireOverdue(before: time, of: key, stored) { return false }
+        self.overdueCount = 0
+        self.machine.host.metadata = metadata
+        try self.call(for: key, stored, at: time, record: record) { machine throws(EvaluationError) in
+            let event = try Self.decode(record, in: &machine.workspace.arena)
+            _ = try machine.call(onEvent, event)
+        }
+        return true
+    }
+
+    /// Fires the earliest named timer of a key if a record shows that the key's event time has passed it.
+    ///
+    /// The watermark advances only between batches, so the record could otherwise move or clear a timer that is due.
+    private mutating func fireOverdue(
+        before time: Int64,
+        of key: StateKey,
+        _ stored: StoredState?
+    ) throws(EngineError) -> Bool {
+        guard let due = self.named.earliestTime, time - due > self.settings.disorder,
+            self.overdueCount < ProcessLimits.timers
+        else { return false }
+        self.overdueCount += 1
+        try self.callTimer(at: due, of: key, stored)
+        return true
+    }
+
+    /// Fires one of the timers that a key has at a time; the others remain in the store.
+    mutating func fire(_ timer: KeyedTimer) throws(EngineError) {
+        let stored = try self.load(timer.key)
+        let isNamed = self.named.isStored && self.named.hasTimer(at: timer.time)
+        try self.callTimer(at: timer.time, of: timer.key, stored)
+        if !isNamed { self.store.removeTimer(timer) }
+    }
+
+    private mutating func callTimer(at time: Int64, of key: StateKey, _ stored: StoredState?) throws(EngineError) {
+        guard case .process(_, let onTimer, _) = self.operation else { return }
+        let name = self.named.take(at: time)
+        if onTimer != nil { self.firingCount += 1 }
+        self.machine.host.metadata = nil
+        try self.call(for: key, stored, at: time, record: nil) { machine throws(EvaluationError) in
+            guard let onTimer else { return }
+            var value = Value.nil
+            if let name { value = try Self.decode(name, in: &machine.workspace.arena) }
+            _ = try machine.call(onTimer, Value(time), value)
+        }
+    }
+
+    private static func decode(_ bytes: Bytes, in arena: inout Arena) throws(EvaluationError) -> Value {
+        do {
+            return try ValueCodec.decode(bytes, in: &arena, text: .borrowed)
+        } catch {
+            throw EvaluationError(.host(message: "can't decode a record: \(error)"), at: SourceRange(start: 0, end: 0))
+        }
+    }
+
+    /// Reads the named timers of a key, and returns the state that its functions have set.
+    @inline(__always)
+    private mutating func load(_ key: StateKey) throws(EngineError) -> StoredState? {
+        do {
+            return try self.named.load(self.store.state(of: key))
+        } catch {
+            throw .corrupt("can't decode the named timers of a key: \(error)")
+        }
+    }
+
+    private mutating func call(
+        for key: StateKey,
+        _ stored: StoredState?,
+        at time: Int64,
+        record: Bytes?,
+        _ body: (inout Machine<ProcessHost>) throws(EvaluationError) -> Void
+    ) throws(EngineError) {
+        guard case .process(_, let onTimer, let timeToLive) = self.operation else { return }
+        let isAlive = timeToLive.map { life in stored.map { time < $0.writtenAt + life } ?? false } ?? true
+        self.machine.beginRecord()
+        self.machine.host.begin(
+            key,
+            keyEncoding: self.encoding(of: key),
+            at: time,
+            isTimer: record == nil,
+            state: isAlive ? stored?.value : nil,
+            timersLeft: onTimer == nil ? 0 : ProcessLimits.timers - self.store.timerCount(of: key)
+        )
+        let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
+        do throws(EvaluationError) {
+            try body(&self.machine)
+            if !self.machine.host.namedChanges.isEmpty {
+                try self.named.checkLimit(
+                    self.machine.host.namedChanges,
+                    store: self.store.timerCount(of: key) + self.machine.host.timers.count
+                )
+            }
+        } catch {
+            try self.reject(key, error, mark, at: time, record.map { [$0] } ?? [])
+            // A named timer has fired even if its call failed.
+            self.machine.host.discardChanges()
+        }
+        // Timers that are set at the end of time would never come to an end.
+        let setsTimers = record != nil || self.watermark != WatermarkTracker.end
+        let writtenAt = max(stored?.writtenAt ?? time, time)
+        guard !self.named.isStored, self.machine.host.namedChanges.isEmpty else {
+            return self.commitNamed(key, stored, writtenAt: writtenAt, setsTimers: setsTimers)
+        }
+        switch self.machine.host.change {
+        case .none: break
+        case .removed: if stored != nil { self.store.removeState(of: key) }
+        case .set: self.store.setState(of: key, to: self.machine.host.written.bytes, writtenAt: writtenAt)
+        }
+        guard setsTimers else { return }
+        for timer in self.machine.host.timers { self.store.addTimer(at: timer, of: key) }
+    }
+
+    /// Applies a call for a key that has, or gets, named timers.
+    private mutating func commitNamed(_ key: StateKey, _ stored: StoredState?, writtenAt: Int64, setsTimers: Bool) {
+        for time in self.machine.host.timers where setsTimers {
+            self.store.addTimer(at: time, of: key)
+            self.named.noteUnnamed(at: time)
+        }
+        for index in 0..<self.machine.host.namedChanges.count {
+            let (name, time) = self.machine.host.namedChanges[index]
+            self.named.clear(name)
+            guard let time, setsTimers else { continue }
+            let count = self.store.timerCount(of: key)
+            self.store.addTimer(at: time, of: key)
+            self.named.set(name, at: time, isTimeTaken: self.store.timerCount(of: key) == count)
+        }
+        let state: StoredState? =
+            switch self.machine.host.change {
+            case .none: stored
+            case .removed: nil
+            case .set: StoredState(value: self.machine.host.written.bytes, writtenAt: writtenAt)
+            }
+        self.named.settle()
+        if let encoded = self.named.encode(with: state) {
+            self.store.setState(of: key, to: encoded.value, writtenAt: encoded.writtenAt)
+        } else {
+            self.store.removeState(of: key)
+        }
+        // The key's bytes may belong to the store, which frees them with the key's last timer.
+        for time in self.named.releasedTimes { self.store.removeTimer(at: time, of: key) }
+    }
+}

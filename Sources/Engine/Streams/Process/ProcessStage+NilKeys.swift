@@ -1,0 +1,55 @@
+internal import JobPlan
+
+extension ProcessStage where Store: ~Copyable {
+    /// Applies the ``NilKeyPolicy`` to a record.
+    ///
+    /// - Returns: False if the record is still to be processed like any other.
+    @inline(__always)
+    mutating func takeNilKey(
+        _ record: Bytes,
+        _ metadata: Bytes?,
+        at time: Int64,
+        of key: StateKey
+    ) throws(EngineError) -> Bool {
+        guard !key.words.isText, key.words.integer == nil, self.hasNil(key) else { return false }
+        switch (self.settings.nilKeys, self.operation) {
+        case (.match, _): return false
+        case (.report, _):
+            // A join takes a record again if it has more pairs than one step makes.
+            if self.isBetweenRecords { self.nilKeyCount += 1 }
+            return false
+        case (.drop, _): break
+        case (.pass, .join(let operation)): try self.passUnmatched(record, at: time, of: key, operation)
+        case (.pass, _): self.pass(record, metadata, at: time, of: key)
+        }
+        return true
+    }
+
+    /// Whether the key is nil, or a list with nil among its own elements.
+    private mutating func hasNil(_ key: StateKey) -> Bool {
+        self.keyEncoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
+        key.appendBytes(to: &self.keyEncoding)
+        let bytes = self.keyEncoding.bytes
+        guard bytes.count > 0 else { return false }
+        guard bytes[0] == ValueCodec.Mark.list else { return bytes[0] == ValueCodec.Mark.nil }
+        var offset = 5
+        // The values that remain of the collections inside the list.
+        var nestedCount = 0
+        while offset < bytes.count {
+            let mark = bytes[offset]
+            if mark == ValueCodec.Mark.nil, nestedCount == 0 { return true }
+            nestedCount = max(nestedCount - 1, 0)
+            offset += 1
+            let count = bytes.count - offset >= 4 ? Int(bytes.littleEndian(UInt32.self, at: offset)) : 0
+            switch mark {
+            case ValueCodec.Mark.nil, ValueCodec.Mark.false, ValueCodec.Mark.true: break
+            case ValueCodec.Mark.integer, ValueCodec.Mark.float: offset += 8
+            case ValueCodec.Mark.list, ValueCodec.Mark.set, ValueCodec.Mark.map:
+                nestedCount += mark == ValueCodec.Mark.map ? 2 * count : count
+                offset += 4
+            default: offset += 4 + count
+            }
+        }
+        return false
+    }
+}

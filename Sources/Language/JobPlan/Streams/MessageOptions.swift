@@ -1,0 +1,101 @@
+package import FluentSyntax
+
+/// The key and the headers that a sink gives its messages: `:keep-key`, `:keep-headers` and `:headers`.
+package struct MessageOptions: Sendable {
+    package enum HeaderValue: Sendable {
+        case text([UInt8])
+        /// The value of this field of the record; the header is left out if the value is nil.
+        case field([UInt8])
+    }
+
+    package enum KeptHeaders: Hashable, Sendable {
+        case nothing
+        case all
+        case named([[UInt8]])
+    }
+
+    /// Whether a message has the key of its source message, and not that of a keyed stage.
+    package var keepsKey = false
+    package var keptHeaders = KeptHeaders.nothing
+    package var headers: [(name: [UInt8], value: HeaderValue)] = []
+
+    package init() {}
+
+    /// `isRekeyed` says whether a keyed stage or a window precedes the sink.
+    init(_ sink: ConnectorCall?, isRekeyed: Bool) {
+        guard let sink, sink.isKafkaTopic else { return }
+        self.keepsKey = if case .boolean(let keeps)? = sink.option("keep-key") { keeps } else { !isRekeyed }
+        switch sink.option("keep-headers") {
+        case .boolean(true)?: self.keptHeaders = .all
+        case .list(let names)?: self.keptHeaders = .named(names.compactMap(\.optionText).map { Array($0.utf8) })
+        case let other: if let name = other?.optionText { self.keptHeaders = .named([Array(name.utf8)]) }
+        }
+        guard case .map(let entries)? = sink.option("headers") else { return }
+        self.headers = entries.compactMap { entry in
+            guard let name = entry.key.optionText else { return nil }
+            if case .keyword(let field) = entry.value { return (Array(name.utf8), .field(Array(field.utf8))) }
+            return (Array(name.utf8), .text(Array((entry.value.optionText ?? entry.value.sourceText).utf8)))
+        }
+    }
+
+    /// Whether anything of the source message is needed.
+    package var usesSource: Bool { self.keepsKey || self.keptHeaders != .nothing }
+}
+
+extension ConnectorCall {
+    package var isKafkaTopic: Bool { self.name == "kafka-topic" || self.name == "kafka-stream" }
+}
+
+extension StreamDefinition {
+    /// The options of the stream's output.
+    package var outputMessages: MessageOptions {
+        self.messageOptions(of: self.output, isRekeyed: self.window != nil || self.stages.contains(where: \.isKeyed))
+    }
+
+    package func messageOptions(of side: SideOutput) -> MessageOptions {
+        self.messageOptions(of: side.sink, isRekeyed: false)
+    }
+
+    private func messageOptions(of sink: ConnectorCall?, isRekeyed: Bool) -> MessageOptions {
+        var options = MessageOptions(sink, isRekeyed: isRekeyed)
+        if !self.sources.contains(where: \.call.isKafkaTopic) {
+            (options.keepsKey, options.keptHeaders) = (false, .nothing)
+        }
+        return options
+    }
+}
+
+extension JobOptionReader {
+    /// Reports the options for keys and headers that would have no effect.
+    mutating func checkMessageOptions(of stream: StreamDefinition) {
+        let joins = stream.stages.contains { if case .join = $0.operation { true } else { false } }
+        if let sink = stream.output, stream.window != nil || joins, MessageOptions(sink, isRekeyed: true).usesSource {
+            self.reportMessageOption(
+                "the result of a \(joins ? "join" : "window") has no single source message whose key or headers it could keep",
+                help: "remove :keep-key and :keep-headers; :headers writes constants and fields of the result",
+                at: sink
+            )
+        }
+        var others = [stream.settings.late, stream.settings.alerts]
+        if case .deadLetter(let sink) = stream.settings.onError { others.append(sink) }
+        for case let sink? in others {
+            let options = MessageOptions(sink, isRekeyed: true)
+            guard options.usesSource || !options.headers.isEmpty else { continue }
+            self.reportMessageOption(
+                "only the output and the side outputs of a stream take :keep-key, :keep-headers and :headers",
+                help: "remove the option from this sink",
+                at: sink
+            )
+        }
+        for case let sink? in [stream.output] + stream.settings.sides.map(\.sink) where sink.isKafkaTopic {
+            guard case .map(let entries)? = sink.option("headers"),
+                entries.contains(where: { $0.key.optionText == nil })
+            else { continue }
+            self.reportMessageOption("the name of a header must be a text", help: "write {\"name\" value}", at: sink)
+        }
+    }
+
+    private mutating func reportMessageOption(_ message: String, help: String, at sink: ConnectorCall) {
+        self.problems.append(Diagnostic(.error, "option-value", message, help: help, at: sink.range))
+    }
+}

@@ -1,0 +1,205 @@
+import FluentSyntax
+
+/// Hashes the parameters, values and helper functions that some functions depend on.
+///
+/// Checkpoints store the hashes, so they must not depend on the positions or the names of local variables.
+struct StateFingerprints {
+    /// The most dependencies that are recorded for an operator.
+    private static let countLimit = 1_000
+
+    private let parameters: [String: String]
+
+    /// Several functions may capture different values under one name.
+    private var texts: [String: Set<String>] = [:]
+    private var seen: Set<Closure> = []
+    private var pending: [(closure: Closure, outer: [String: Constant])] = []
+
+    /// Returns a hash for each dependency, by a name such as `the parameter by` or `the function amount`.
+    static func of(_ functions: [Closure], parameters: [String: String]) -> [String: UInt64] {
+        var search = StateFingerprints(parameters: parameters, pending: functions.map { ($0, [:]) })
+        while search.texts.count < self.countLimit, let (closure, outer) = search.pending.popLast() {
+            search.visit(
+                closure,
+                globals: closure.globals.isEmpty ? outer : closure.globals.merging(outer) { own, _ in own }
+            )
+        }
+        return search.texts.mapValues { self.hash($0.sorted().joined(separator: "\n")) }
+    }
+
+    private init(parameters: [String: String], pending: [(closure: Closure, outer: [String: Constant])]) {
+        self.parameters = parameters
+        self.pending = pending
+    }
+
+    private mutating func visit(_ closure: Closure, globals: [String: Constant]) {
+        let body = closure.lambda.body
+        for (variable, value) in zip(closure.lambda.captured, closure.captured) where body.useCount(of: variable) > 0 {
+            self.add(variable.name, value, globals)
+        }
+        _ = body.containsAny { expression in
+            switch expression.kind {
+            case .global(let name): if let value = globals[name] { self.add(name, value, globals) }
+            case .builtin(.param, let arguments): self.addParameter(arguments)
+            default: break
+            }
+            return false
+        }
+    }
+
+    private mutating func add(_ name: String, _ value: Constant, _ globals: [String: Constant]) {
+        let closures = value.closures
+        let bodies = closures.map { Self.text(of: $0.lambda) }
+        let isFunction = if case .function = value { true } else { false }
+        let text = ((isFunction ? [] : [value.sourceText]) + bodies).joined(separator: " ")
+        self.texts["the \(isFunction ? "function" : "value") \(name)", default: []].insert(text)
+        for closure in closures where self.seen.insert(closure).inserted { self.pending.append((closure, globals)) }
+    }
+
+    private mutating func addParameter(_ arguments: [Expression]) {
+        guard let name = arguments.first?.constant?.optionText else {
+            // The name is computed, so any parameter of the program may be read.
+            for (name, value) in self.parameters where !name.contains(".") {
+                self.texts["the parameter \(name)", default: []].insert(value)
+            }
+            return
+        }
+        let fallback = arguments.dropFirst().first?.constant.map { $0.optionText ?? $0.sourceText }
+        self.texts["the parameter \(name)", default: []].insert(self.parameters[name] ?? fallback ?? "")
+    }
+
+    /// The text of a function, in which its own variables are numbered and captured ones have their position.
+    static func text(of lambda: Lambda) -> String {
+        let whole = lambda.with(parameters: lambda.captured + lambda.parameters, body: lambda.body)
+        var renaming = VariableRenaming(nextID: 0)
+        return ExpressionPrinter(showsIDs: true).text(renaming.copy(whole))
+    }
+
+    /// Source: Fowler, Noll and Vo, FNV-1a with 64 bits.
+    private static func hash(_ text: String) -> UInt64 {
+        text.utf8.reduce(0xCBF2_9CE4_8422_2325) { ($0 ^ UInt64($1)) &* 0x0000_0100_0000_01B3 }
+    }
+}
+
+extension StreamProcessing {
+    /// For each operator with state, the functions that compute its keys and values; filters do not.
+    var stateInputs: [String: [Closure]] {
+        var inputs: [String: [Closure]] = [:]
+        var upstream: [Closure] = []
+        for stage in self.stages {
+            switch stage.operation {
+            case .process(let functions): upstream += [functions.onEvent] + (functions.onTimer.map { [$0] } ?? [])
+            case .pass, .deduplicate, .join: break
+            }
+            let keys = stage.group.keys + (stage.sides?.rightGroup.keys ?? [])
+            if let id = stage.operatorID {
+                inputs[id] = self.transformations(upTo: stage.stepCount) + upstream + keys.map(\.function.asClosure)
+            }
+            if case .join(let join) = stage.operation { upstream.append(join.function) }
+        }
+        guard !self.aggregates.isEmpty else { return inputs }
+        let own = self.group.keys.map(\.function) + self.aggregates.compactMap(\.input)
+        inputs[StreamDefinition.windowOperatorID] =
+            self.transformations(upTo: self.steps.count) + upstream + own.map(\.asClosure)
+        return inputs
+    }
+
+    private func transformations(upTo count: Int) -> [Closure] {
+        self.steps.prefix(count).compactMap { step in
+            switch step {
+            case .function(.map, _), .function(.flatMap, _), .enrich: step.function?.asClosure
+            case .function(.filter, _), .side: nil
+            }
+        }
+    }
+}
+
+extension RecordFunction {
+    /// A function that calls this one if it has a name, so that a named function counts as a dependency itself.
+    fileprivate var asClosure: Closure {
+        let closure = self.closure(named: "record")
+        guard !closure.lambda.name.isEmpty else { return closure }
+        let body = Expression(.global(closure.lambda.name), range: self.range)
+        let lambda = Lambda(name: "", parameters: [], body: body, captured: [], range: self.range)
+        return Closure(lambda: lambda, captured: [], globals: [closure.lambda.name: .function(closure)])
+    }
+}
+
+extension Closure {
+    /// The part of a `:map` that computes what it emits, without the conditions that decide whether it emits.
+    var emittedPart: Closure {
+        var parts: [Expression] = []
+        self.collectEmitted(self.lambda.body, into: &parts)
+        return self.part(parts)
+    }
+
+    /// The part of a `:reduce` that computes the inputs of its aggregates.
+    var aggregatedPart: Closure {
+        var parts: [Expression] = []
+        _ = self.lambda.body.containsAny { expression in
+            if case .builtin(let builtin, let arguments) = expression.kind, AggregateKind(builtin) != nil,
+                arguments.count == 1
+            {
+                parts += arguments
+            }
+            return false
+        }
+        return self.part(parts)
+    }
+
+    private func part(_ parts: [Expression]) -> Closure {
+        let body = Expression(.list(parts), range: self.lambda.range)
+        return Closure(lambda: self.lambda.with(body: body), captured: self.captured, globals: self.globals)
+    }
+
+    private func collectEmitted(_ expression: Expression, into parts: inout [Expression]) {
+        switch expression.kind {
+        case .if, .and, .or, .sequence: expression.forEachChild { self.collectEmitted($0, into: &parts) }
+        case .let(let bindings, let body):
+            self.collectEmitted(body, into: &parts)
+            for binding in bindings.reversed() {
+                if parts.contains(where: { $0.useCount(of: binding.variable) > 0 }) {
+                    parts.append(binding.value)
+                } else {
+                    self.collectEmitted(binding.value, into: &parts)
+                }
+            }
+        case .forEach(_, let sequence, let body, _):
+            let count = parts.count
+            self.collectEmitted(body, into: &parts)
+            if parts.count > count { parts.append(sequence) }
+        default: if self.mayEmit(expression) { parts.append(expression) }
+        }
+    }
+
+    private func mayEmit(_ expression: Expression) -> Bool {
+        let captured = Dictionary(zip(self.lambda.captured, self.captured)) { first, _ in first }
+        return expression.containsAny { inner in
+            let called: Constant?
+            switch inner.kind {
+            case .builtin(let builtin, _): return builtin == .emit
+            case .global(let name): called = self.globals[name]
+            case .variable(let variable): called = captured[variable]
+            // A local function may emit.
+            case .call(let function, _):
+                guard case .variable = function.kind else { return false }
+                return true
+            default: return false
+            }
+            return called.map { self.reachesEmit($0) } ?? false
+        }
+    }
+
+    private func reachesEmit(_ value: Constant) -> Bool {
+        var seen: Set<Closure> = []
+        var pending = value.closures
+        while let closure = pending.popLast() {
+            guard seen.insert(closure).inserted else { continue }
+            if closure.lambda.body.containsAny({ if case .builtin(.emit, _) = $0.kind { true } else { false } }) {
+                return true
+            }
+            let globals = closure.lambda.body.globalNames.compactMap { closure.globals[$0] ?? self.globals[$0] }
+            pending += (globals + closure.captured).flatMap(\.closures)
+        }
+        return false
+    }
+}

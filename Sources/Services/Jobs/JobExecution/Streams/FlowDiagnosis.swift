@@ -1,0 +1,91 @@
+internal import CoreTypes
+internal import Engine
+internal import FluentSyntax
+internal import JobPlan
+internal import WorkerService
+
+/// Explains from the counters of a stream's operators why records do not reach its output.
+struct FlowDiagnosis {
+    let plan: StreamPlan
+    let source: SourceFile
+
+    /// Those of the source, then those of each stage.
+    let findings: [OperatorFindings]
+    let rejectedCount: Int64
+
+    /// The most fields that a message names.
+    private static let fieldLimit = 5
+
+    /// Names the first operator that has taken records and passed none on since the stream started.
+    var droppingOperator: String? {
+        if self.rejectedCount > 0, let first = self.findings.first?.steps, first.passed == 0,
+            self.rejectedCount >= first.received
+        {
+            return "every record has failed, and :on-error has skipped \(Self.records(self.rejectedCount))"
+        }
+        for (index, (probe, found)) in zip(self.plan.probes, self.findings).enumerated() {
+            if index > 0, found.takenCount > 0, found.steps.received == 0 {
+                let stage = self.plan.stages[index - 1]
+                guard let name = Self.name(of: stage.operation) else { continue }
+                return "the \(name) in line \(self.line(stage.range)) has taken \(Self.records(found.takenCount)) and "
+                    + "emitted nothing so far"
+            }
+            if found.steps.received > 0, found.steps.passed == 0 { return self.text(of: probe, dropping: found.steps) }
+        }
+        return nil
+    }
+
+    private func text(of probe: StepProbe, dropping flow: StepFlow) -> String? {
+        let all = flow.received == 1 ? "the only record" : "all \(Self.records(flow.received))"
+        let traced = probe.steps.indices.filter { flow.droppingSteps & 1 << $0 != 0 }.map { probe.steps[$0] }
+        let suspects = (traced.isEmpty ? probe.steps.filter(\.drops) : traced).map {
+            "the \($0.name) in line \(self.line($0.range))"
+        }
+        guard let last = suspects.last else { return nil }
+        if suspects.count == 1 { return "\(last) dropped \(all)" }
+        if traced.isEmpty { return "\(suspects.joined(separator: " and ")) together dropped \(all)" }
+        return "none of \(Self.records(flow.received)) has passed: \(last) dropped each sampled record that reached it"
+    }
+
+    /// Names the fields that the program reads and that no sampled record has.
+    var missingFields: String? {
+        let texts = zip(self.plan.probes, self.findings).compactMap { probe, found -> String? in
+            let flow = found.steps
+            let missing = probe.fields.indices.filter { flow.seenFields & 1 << $0 == 0 }.map { probe.fields[$0] }
+            guard flow.examined > 0, !missing.isEmpty else { return nil }
+            let names = missing.prefix(Self.fieldLimit).map { "\($0.name) (line \(self.line($0.range)))" }
+            let sample = flow.examined < flow.received ? " in a sample of \(Quantity.exact(flow.examined))" : ""
+            let example = flow.exampleFields.isEmpty ? "" : "; the first record has \(flow.exampleFields)"
+            return "no record\(sample) has the field \(names.joined(separator: " or "))\(example)"
+        }
+        return texts.isEmpty ? nil : texts.joined(separator: "; ")
+    }
+
+    /// Counts the records whose key is nil in a `deduplicate` or `join` without `:nil-key`.
+    var nilKeys: String? {
+        let texts = zip(self.plan.stages, self.findings.dropFirst()).compactMap { stage, found -> String? in
+            guard found.nilKeyCount > 0, let name = Self.name(of: stage.operation) else { return nil }
+            let isJoin = if case .join = stage.operation { true } else { false }
+            return
+                "\(Self.records(found.nilKeyCount)) had nil in the key of the \(name) in line \(self.line(stage.range)), "
+                + (isJoin
+                    ? "which joins such records with each other"
+                    : "which treats such records as duplicates of each other")
+                + "; write :nil-key 'pass to let them pass unmatched, 'drop to drop them, or 'match if nil is a key"
+        }
+        return texts.isEmpty ? nil : texts.joined(separator: "; ")
+    }
+
+    private static func name(of operation: StreamStage.Operation) -> String? {
+        switch operation {
+        case .pass: nil
+        case .deduplicate: "deduplicate"
+        case .process: "process"
+        case .join: "join"
+        }
+    }
+
+    private func line(_ range: SourceRange) -> Int { self.source.location(of: range.start).line }
+
+    private static func records(_ count: Int64) -> String { "\(Quantity.exact(count)) record\(count == 1 ? "" : "s")" }
+}

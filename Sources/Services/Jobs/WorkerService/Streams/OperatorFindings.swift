@@ -1,0 +1,48 @@
+package import Engine
+internal import WireFormat
+
+/// What the subtasks of an operator have observed about their records, for `weir why`.
+package struct OperatorFindings: Hashable, Sendable {
+    /// The records that a keyed stage has taken, and those of them with a nil key that are to be reported.
+    package var takenCount: Int64 = 0
+    package var nilKeyCount: Int64 = 0
+
+    /// The steps after the source or the keyed stage.
+    package var steps = StepFlow()
+
+    /// An event time that seems to be in another unit than milliseconds.
+    package var oddTime: Int64?
+
+    package init() {}
+
+    mutating func add(_ other: OperatorFindings) {
+        self.takenCount &+= other.takenCount
+        self.nilKeyCount &+= other.nilKeyCount
+        self.steps.add(other.steps)
+        self.oddTime = self.oddTime ?? other.oddTime
+    }
+}
+
+extension OperatorFindings {
+    func write(to writer: inout MessageWriter) {
+        for count in [self.takenCount, self.nilKeyCount, self.steps.received, self.steps.passed, self.steps.examined] {
+            writer.write(count)
+        }
+        writer.write(self.steps.seenFields)
+        writer.write(self.steps.droppingSteps)
+        writer.write(self.steps.exampleFields)
+        writer.write(self.oddTime) { time, writer in writer.write(time) }
+    }
+
+    init(from reader: inout MessageReader) throws(MessageError) {
+        self.takenCount = try reader.read()
+        self.nilKeyCount = try reader.read()
+        self.steps.received = try reader.read()
+        self.steps.passed = try reader.read()
+        self.steps.examined = try reader.read()
+        self.steps.seenFields = try reader.read()
+        self.steps.droppingSteps = try reader.read()
+        self.steps.exampleFields = try reader.readText()
+        self.oddTime = try reader.readOptional { reader throws(MessageError) in try reader.read() }
+    }
+}
