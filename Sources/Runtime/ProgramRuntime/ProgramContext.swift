@@ -29,7 +29,7 @@ final class ProgramContext: Sendable {
 
     /// The same for all jobs of the program, wherever they run.
     let timeZones: TimeZones
-    private let jobs = Mutex<[RunningJob]>([])
+    let jobs = SubmittedJobs()
 
     /// Those of the program, once somebody has asked for them.
     private let lambdas = Mutex<LambdaIndex?>(nil)
@@ -73,21 +73,21 @@ final class ProgramContext: Sendable {
         if case .simulated = self.options.actors { true } else { false }
     }
 
-    var hasSubmitted: Bool { self.jobs.withLock { !$0.isEmpty } }
+    var hasSubmitted: Bool { !self.jobs.all.isEmpty }
 
-    var hasRunningJobs: Bool { self.jobs.withLock { $0 }.contains { !$0.hasEnded } }
+    var hasRunningJobs: Bool { self.jobs.all.contains { !$0.hasEnded } }
 
     var wasCancelled: Bool { self.isCancelled.load(ordering: .acquiring) || !self.options.isWanted() }
 
     /// Stops the jobs that run and any that are submitted later.
     func cancel() {
         self.isCancelled.store(true, ordering: .releasing)
-        for job in self.jobs.withLock({ $0 }) { job.cancel() }
+        for job in self.jobs.all { job.cancel() }
     }
 
     /// Waits for every job; the first that failed, if any.
     func waitForAll() -> JobSummary? {
-        let summaries = self.jobs.withLock { $0 }.map { $0.wait() }
+        let summaries = self.jobs.all.map { $0.wait() }
         return summaries.first { $0.state != .finished }
     }
 
@@ -159,19 +159,8 @@ final class ProgramContext: Sendable {
     /// Bytes that a record may always cost, unless somebody says less.
     private static let recordMemoryMinimum = 40 << 20
 
-    /// Has a job run, here or by the program's cluster.
-    func start(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
-        if self.options.submitsJobs { return try self.submit(definition, at: range) }
-        if case .stream(let stream) = definition, let streams = self.options.cluster?.streams {
-            return try self.delegate(stream, to: streams, at: range)
-        }
-        return switch definition {
-        case .job(let job): try self.start(job, at: range)
-        case .stream(let stream): try self.start(stream, at: range)
-        }
-    }
-
-    private func submit(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+    /// Submits a job to the program's cluster.
+    func submit(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> ClusterJob {
         guard let access = self.membership.access else {
             throw EvaluationError(.host(message: "this program has no cluster that could run its jobs"), at: range)
         }
@@ -181,31 +170,28 @@ final class ProgramContext: Sendable {
         } catch {
             throw EvaluationError(.host(message: "\(definition.name) can't be sent to a cluster: \(error)"), at: range)
         }
-        let results: JobDefinition? = if case .job(let job) = definition { job } else { nil }
+        let isStream = if case .stream = definition { true } else { false }
         do {
-            let job = try ClusterJob(program, name: definition.name, isStream: results == nil, access: access)
-            return self.run(try RunningJob(definition.name, definition: results, job: job, observer: self.observer))
+            return try ClusterJob(program, name: definition.name, isStream: isStream, access: access)
         } catch {
             throw EvaluationError(.host(message: "\(error)"), at: range)
         }
     }
 
-    /// Plans, compiles and starts a job.
-    private func start(_ definition: JobDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+    /// Plans and compiles a batch job; `earlier` are the jobs that the program submitted before it.
+    func makeDriver(
+        _ definition: JobDefinition,
+        id: JobID,
+        after earlier: [RunningJob],
+        at range: SourceRange
+    ) throws(EvaluationError) -> any JobDriver {
         let planned = self.plan(definition)
         if let unset = planned.unsetParameters.first {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
         let limits = self.recordLimits(memoryBytes: planned.graph.memory.limitBytes)
         let compiled = try self.compile(planned, limits)
-        let job = try self.makeJob(compiled, definition, limits: limits, at: range)
-        do {
-            return self.run(
-                try RunningJob(definition.name, definition: definition, job: job, observer: self.observer)
-            )
-        } catch {
-            throw EvaluationError(.host(message: "\(error)"), at: range)
-        }
+        return try self.makeJob(compiled, definition, id: id, after: earlier, limits: limits, at: range)
     }
 
     func compile(_ planned: PlannedJob, _ limits: MachineLimits) throws(EvaluationError) -> CompiledJob {
@@ -223,10 +209,11 @@ final class ProgramContext: Sendable {
     private func makeJob(
         _ compiled: CompiledJob,
         _ definition: JobDefinition,
+        id: JobID,
+        after earlier: [RunningJob],
         limits: MachineLimits,
         at range: SourceRange
     ) throws(EvaluationError) -> any JobDriver {
-        let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
         var endpoints = try self.endpoints(of: definition)
         endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(of: compiled, processCount: 1)
         let note: @Sendable (String) -> Void = { [observer] in
@@ -262,11 +249,11 @@ final class ProgramContext: Sendable {
             limits: limits,
             at: range
         )
-        let input = self.locatedInput(of: definition, endpoints, readerCount: compiled.graph.stages[0].parallelism)
+        let input = self.locatedInput(of: definition, endpoints, compiled, after: earlier)
         if let input { settings.places = input.places }
         if self.options.cluster != nil { description.spaceMilliseconds = Self.spaceMilliseconds }
         // Later ones may read what an earlier one writes, which is another text when the program runs again.
-        if self.hasSubmitted { description.outputKey = self.uuid() }
+        if !earlier.isEmpty { description.outputKey = self.uuid() }
         return DistributedJob(
             id: id,
             job: compiled,
@@ -284,14 +271,14 @@ final class ProgramContext: Sendable {
     private func locatedInput(
         of definition: JobDefinition,
         _ endpoints: WorkerEndpoints,
-        readerCount: Int
+        _ compiled: CompiledJob,
+        after earlier: [RunningJob]
     ) -> LocatedInput? {
-        let earlier = self.jobs.withLock { $0 }.compactMap(\.definition)
-        return self.options.cluster?.files?(
+        self.options.cluster?.files?(
             definition.input.settings(overwriting: false),
             endpoints.source,
-            earlier.compactMap { ProgramDefinition.job($0).outputDirectory },
-            readerCount
+            earlier.compactMap(\.definition).compactMap { ProgramDefinition.job($0).outputDirectory },
+            compiled.graph.stages[0].parallelism
         )
     }
 
@@ -326,13 +313,6 @@ final class ProgramContext: Sendable {
         description.threadCount = (self.threadCount + processCount - 1) / processCount
         description.spillDirectory = self.spillDirectory
         return description
-    }
-
-    /// Takes a job on that was started.
-    func run(_ running: RunningJob) -> RunningJob {
-        self.jobs.withLock { $0.append(running) }
-        if self.wasCancelled { running.cancel() }
-        return running
     }
 
     func endpoints(of definition: JobDefinition) throws(EvaluationError) -> WorkerEndpoints {

@@ -60,7 +60,7 @@ extension ProgramContext {
         _ stream: StreamDefinition,
         to streams: DelegatedStreams,
         at range: SourceRange
-    ) throws(EvaluationError) -> RunningJob {
+    ) throws(EvaluationError) -> DelegatedStream {
         let values: [UInt8]
         do { values = try SubmittedJob(.stream(stream), self.lambdaIndex).optionValues } catch {
             throw EvaluationError(.host(message: "\(stream.name) can't be sent to a worker: \(error)"), at: range)
@@ -69,11 +69,6 @@ extension ProgramContext {
             throw EvaluationError(.host(message: "can't submit \(stream.name): it is running already"), at: range)
         }
         let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
-        let job = DelegatedStream(id: id, name: stream.name, streams: streams, ticket: ticket)
-        do {
-            return self.run(try RunningJob(stream.name, definition: nil, job: job, observer: self.observer))
-        } catch {
-            throw EvaluationError(.host(message: "\(error)"), at: range)
-        }
+        return DelegatedStream(id: id, name: stream.name, streams: streams, ticket: ticket)
     }
 }

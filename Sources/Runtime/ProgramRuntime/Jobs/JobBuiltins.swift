@@ -89,6 +89,7 @@ struct JobBuiltins {
     }
 
     private mutating func wait(for job: RunningJob, at range: SourceRange) throws(EvaluationError) {
+        defer { self.context.jobs.noteAwaited(job) }
         do {
             try job.succeed(at: range)
         } catch {

@@ -25,6 +25,8 @@ extension StreamJob: JobDriver {}
 
 /// A job that a program submitted, on a thread of its own.
 final class RunningJob: Sendable {
+    let name: String
+
     /// Where its results can be read; nil for a stream, whose results go on.
     let definition: JobDefinition?
     private let job: any JobDriver
@@ -39,6 +41,7 @@ final class RunningJob: Sendable {
         job: any JobDriver,
         observer: any RunObserver
     ) throws(EnvironmentError) {
+        self.name = name
         self.definition = definition
         self.job = job
         self.observer = observer
@@ -64,7 +67,7 @@ final class RunningJob: Sendable {
 
     /// Waits for the end.
     func wait() -> JobSummary {
-        // Held while waiting: only the program's thread waits.
+        // The lock is held while waiting, so a second thread waits for the first.
         self.held.withLock { $0.take()?.join() }
         guard let summary = self.result.withLock({ $0 }) else {
             preconditionFailure("a job that ended has a summary")

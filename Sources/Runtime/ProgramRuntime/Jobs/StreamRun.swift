@@ -10,8 +10,13 @@ internal import Storage
 internal import WorkerService
 
 extension ProgramContext {
-    /// Plans, compiles and starts a stream.
-    func start(_ stream: StreamDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+    /// Plans and compiles a stream; `number` is its position among the jobs that the program submits.
+    func makeDriver(
+        _ stream: StreamDefinition,
+        id: JobID,
+        number: Int,
+        at range: SourceRange
+    ) throws(EvaluationError) -> any JobDriver {
         let planned = self.plan(stream)
         if let unset = planned.unsetParameters.first {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
@@ -46,29 +51,20 @@ extension ProgramContext {
         }
         let compiled = try compile(order)
         if compiled.keepsKeys { self.removeLeftovers() }
-        let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
         let distribution = try self.distribution(of: stream, compiled, limits: limits, at: range)
         // What is odd about its files is told once, however often it begins.
         let told = endpoints.noting(self.warn(of: stream))
-        let first = try self.makeJob(id, stream, compiled, told, distribution, life: 1)
-        let job: any JobDriver
+        let first = try self.makeJob((id, number), stream, compiled, told, distribution, life: 1)
         if let distribution {
-            job = RestartingStream(first, note: distribution.note) { life throws(EvaluationError) in
-                try self.makeJob(id, stream, compiled, self.endpoints(of: stream), distribution, life: life)
+            return RestartingStream(first, note: distribution.note) { life throws(EvaluationError) in
+                try self.makeJob((id, number), stream, compiled, self.endpoints(of: stream), distribution, life: life)
             }
-        } else if order == .assumed {
-            job = ReorderedStream(first, note: self.warn(of: stream)) { () throws(EvaluationError) in
-                let (compiled, endpoints) = (try compile(.unknown), try self.endpoints(of: stream))
-                let note = ReorderedStream.summaryNote
-                return try self.makeJob(id, stream, compiled, endpoints, nil, life: 1, note: note)
-            }
-        } else {
-            job = first
         }
-        do {
-            return try self.run(RunningJob(stream.name, definition: nil, job: job, observer: self.observer))
-        } catch {
-            throw EvaluationError(.host(message: "\(error)"), at: range)
+        guard order == .assumed else { return first }
+        return ReorderedStream(first, note: self.warn(of: stream)) { () throws(EvaluationError) in
+            let (compiled, endpoints) = (try compile(.unknown), try self.endpoints(of: stream))
+            let note = ReorderedStream.summaryNote
+            return try self.makeJob((id, number), stream, compiled, endpoints, nil, life: 1, note: note)
         }
     }
 
@@ -85,7 +81,7 @@ extension ProgramContext {
 
     /// One life of a stream: what goes on from the newest checkpoint where it isn't the first.
     private func makeJob(
-        _ id: JobID,
+        _ job: (id: JobID, number: Int),
         _ stream: StreamDefinition,
         _ compiled: CompiledStream,
         _ endpoints: StreamEndpoints,
@@ -100,8 +96,10 @@ extension ProgramContext {
         var options = try self.streamOptions(stream, resumes: self.options.streaming.resumes || life > 1)
         options.note = note
         options.warn = self.warn(of: stream)
+        options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }
+        options.isProgramStopping = { [weak self] in self?.wasCancelled ?? true }
         return StreamJob(
-            id: id,
+            id: job.id,
             stream: compiled,
             endpoints: endpoints,
             source: self.source,

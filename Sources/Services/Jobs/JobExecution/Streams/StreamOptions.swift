@@ -22,6 +22,12 @@ package struct StreamOptions: Sendable {
     /// Whether all windows are fired when it is stopped, as if event time had come to its end.
     package var drains = false
 
+    /// Returns whether a job of the same program that feeds this stream is running.
+    package var hasUpstream: @Sendable () -> Bool = { false }
+
+    /// Returns whether all jobs of the program were asked to stop.
+    package var isProgramStopping: @Sendable () -> Bool = { false }
+
     /// Whether state that no operator of the job claims may be dropped.
     package var allowsDrop = false
 

@@ -26,6 +26,7 @@ struct StreamRunner {
     private(set) var knownSplits: [String: SourceSplit] = [:]
     private var hasAssigned = false
     private var silence: SilenceWatch?
+    private var drain = UpstreamDrain()
     private var isStopRequested = false
     private var hasStopped = false
     private var discoveredAt: Int64 = 0
@@ -61,7 +62,9 @@ struct StreamRunner {
         job.state.withLock { state in
             state.worker = self.worker
             state.figures.note = self.recovery.note ?? job.options.note
+            state.changedDefinitions = self.recovery.changedDefinitions
         }
+        if let warning = self.recovery.changedDefinitions { job.options.warn(warning) }
     }
 
     mutating func run() {
@@ -286,7 +289,26 @@ struct StreamRunner {
     // MARK: Stop
 
     private mutating func isStopDue(_ now: Int64) -> Bool {
-        if self.job.state.withLock({ $0.isStopping }) { return true }
+        let isStopping = self.job.state.withLock { $0.isStopping }
+        // Without --drain a stream that is stopped resumes later, or drops its open windows anyway.
+        if isStopping, !self.job.options.drains { return true }
+        guard self.job.options.drains || self.silence != nil else { return false }
+        let hasUpstream = self.job.options.hasUpstream()
+        // The jobs that feed a stream continue if only that stream is cancelled.
+        if isStopping, hasUpstream, !self.job.options.isProgramStopping() { return true }
+        let advance = self.job.counters.advance(ofSplits: self.splitCount)
+        let upstream = self.drain.step(hasUpstream: hasUpstream, advance: advance, isStopping: isStopping, now: now)
+        guard isStopping else { return self.isIdle(now) && upstream == .stop }
+        if upstream == .timedOut {
+            self.job.options.warn(
+                "it has not caught up \(UpstreamDrain.catchUpLimit / 1_000) s after the end of the jobs that feed it, "
+                    + "and is drained without the rest of their output"
+            )
+        }
+        return upstream != .wait
+    }
+
+    private mutating func isIdle(_ now: Int64) -> Bool {
         let counters = self.job.counters
         let verdict = self.silence?.verdict(
             count: counters.inputRecords,

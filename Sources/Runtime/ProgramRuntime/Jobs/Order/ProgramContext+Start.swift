@@ -1,0 +1,83 @@
+internal import CoreTypes
+internal import Engine
+internal import FluentSyntax
+internal import JobExecution
+internal import JobPlan
+internal import JobsCore
+
+extension ProgramContext {
+    /// Starts a job in this process or on the program's cluster, after the earlier jobs on which it depends.
+    func start(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> RunningJob {
+        let footprint = definition.footprint(stopsWhenIdle: self.options.settings.untilIdle != nil)
+        let decision = self.jobs.decide(footprint)
+        let earlier = self.jobs.all
+        for hazard in decision.hazards {
+            self.observer.log(.warning, "job \(definition.name): \(Self.text(of: hazard, earlier))")
+        }
+        let prerequisites = JobPrerequisites(entries: decision.prerequisites.map { (earlier[$0.job], $0.condition) })
+        let driver = try self.makeDriver(definition, after: prerequisites, among: earlier, at: range)
+        let results: JobDefinition? = if case .job(let job) = definition { job } else { nil }
+        let running: RunningJob
+        do {
+            running = try RunningJob(definition.name, definition: results, job: driver, observer: self.observer)
+        } catch {
+            throw EvaluationError(.host(message: "\(error)"), at: range)
+        }
+        self.jobs.add(running, footprint)
+        if self.wasCancelled { running.cancel() }
+        return running
+    }
+
+    private func makeDriver(
+        _ definition: ProgramDefinition,
+        after prerequisites: JobPrerequisites,
+        among earlier: [RunningJob],
+        at range: SourceRange
+    ) throws(EvaluationError) -> any JobDriver {
+        // A cluster assigns the job's id and starts it at once, so the submission itself has to wait.
+        if self.options.submitsJobs {
+            try self.wait(for: prerequisites, before: definition.name, at: range)
+            return try self.submit(definition, at: range)
+        }
+        if case .stream(let stream) = definition, let streams = self.options.cluster?.streams {
+            // The worker process orders the streams among themselves.
+            let batches = JobPrerequisites(entries: prerequisites.entries.filter { $0.job.definition != nil })
+            try self.wait(for: batches, before: definition.name, at: range)
+            return try self.delegate(stream, to: streams, at: range)
+        }
+        let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
+        let make: @Sendable () throws(EvaluationError) -> any JobDriver = { () throws(EvaluationError) in
+            switch definition {
+            case .job(let job): try self.makeDriver(job, id: id, after: earlier, at: range)
+            case .stream(let stream): try self.makeDriver(stream, id: id, number: earlier.count, at: range)
+            }
+        }
+        guard !prerequisites.entries.isEmpty else { return try make() }
+        if let unset = self.plan(definition).unsetParameters.first {
+            throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
+        }
+        return DeferredJob(id: id, name: definition.name, after: prerequisites, source: self.source, make: make)
+    }
+
+    private func wait(
+        for prerequisites: JobPrerequisites,
+        before name: String,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        guard !prerequisites.entries.isEmpty else { return }
+        let obstacle = prerequisites.wait { self.wasCancelled }
+        if self.wasCancelled { throw EvaluationError(.cancelled, at: range) }
+        if let obstacle { throw EvaluationError(.host(message: "job \(name) failed: \(obstacle)"), at: range) }
+    }
+
+    private static func text(of hazard: JobOrder.Hazard, _ jobs: [RunningJob]) -> String {
+        switch hazard {
+        case .readsUnfinished(let output, let writer):
+            "it reads \(output.summary) while the stream \(jobs[writer].name) is writing there, and sees only the "
+                + "output so far; run it after the stream has ended to read all of it"
+        case .writesAfterRead(let output, let reader):
+            "it writes \(output.summary), but job \(jobs[reader].name) was submitted first and reads the previous "
+                + "contents; submit the writer first, or await \(jobs[reader].name) if this order is intended"
+        }
+    }
+}

@@ -1,0 +1,99 @@
+internal import FluentSyntax
+internal import JobExecution
+internal import JobPlan
+internal import JobsCore
+internal import PathCalls
+
+extension ProgramDefinition {
+    /// What the job reads and writes; `stopsWhenIdle` says whether streams end when their input is silent.
+    func footprint(stopsWhenIdle: Bool) -> JobFootprint {
+        var footprint = JobFootprint()
+        footprint.outputs = self.sinks.compactMap(\.footprintOutput)
+        for call in self.inputs {
+            if case .stream = self, call.isUnbounded {
+                footprint.subscriptions += call.footprintInputs
+                footprint.isFinite = stopsWhenIdle
+            } else {
+                footprint.snapshots += call.footprintInputs
+            }
+        }
+        for call in self.lookups {
+            // A stream sees the later changes of a map that it looks up.
+            if case .stream = self, call.name != TableDefinition.constructor { continue }
+            footprint.snapshots += call.footprintInputs
+        }
+        return footprint
+    }
+
+    private var sinks: [ConnectorCall] {
+        let (sinks, policy): ([ConnectorCall?], ErrorPolicy) =
+            switch self {
+            case .job(let job): ([job.output], job.onError)
+            case .stream(let stream):
+                (
+                    [stream.output, stream.settings.late, stream.settings.alerts] + stream.settings.sides.map(\.sink),
+                    stream.settings.onError
+                )
+            }
+        guard case .deadLetter(let call) = policy else { return sinks.compactMap(\.self) }
+        return sinks.compactMap(\.self) + [call]
+    }
+
+    /// The tables and maps of `enrich` steps and of functions.
+    private var lookups: [ConnectorCall] {
+        let steps = Set((0..<ProcessorForm.stepLimit).map { ProcessorForm.tableOption($0) })
+        return self.optionValues.sorted { $0.key < $1.key }.flatMap { name, value in
+            if steps.contains(name), case .connector(let table) = value { [table] } else { value.capturedConnectors }
+        }
+    }
+}
+
+extension ConnectorCall {
+    private var names: [String] { self.arguments.compactMap(\.optionText) }
+
+    private func isSet(_ name: String) -> Bool {
+        self.options.contains { $0.name == name && $0.value == .boolean(true) }
+    }
+
+    /// Returns an absolute path without `.` and `..`, in which the symbolic links of the existing part are resolved.
+    private static func canonical(_ path: String) -> String {
+        var resolved = path.hasPrefix("/") ? "" : PathCalls.real(".") ?? "."
+        for name in path.split(separator: "/") where name != "." {
+            if name == ".." {
+                resolved = String(resolved[..<(resolved.lastIndex(of: "/") ?? resolved.startIndex)])
+            } else {
+                resolved = PathCalls.real("\(resolved)/\(name)") ?? "\(resolved)/\(name)"
+            }
+        }
+        return resolved.isEmpty ? "/" : resolved
+    }
+
+    fileprivate var isUnbounded: Bool {
+        self.isKafkaTopic || self.isSet("follow") || StoreConnector(rawValue: self.name)?.isSource == true
+    }
+
+    fileprivate var footprintInputs: [JobFootprint.Input] {
+        // `table` and `changes` wrap what they read.
+        if case .connector(let inner)? = self.arguments.first { return inner.footprintInputs }
+        if let files = FilePatterns(self.settings(overwriting: false)) {
+            return files.patterns.map { .files(Self.canonical($0), isRecursive: files.isRecursive) }
+        }
+        if self.isKafkaTopic { return self.names.map { self.isSet("pattern") ? .topics($0) : .topic($0) } }
+        switch StoreConnector(rawValue: self.name) {
+        case .map: return self.names.prefix(1).map { .map($0) }
+        case .queue: return self.names.prefix(1).map { .queue($0) }
+        case .changes, .actorType, nil: return []
+        }
+    }
+
+    fileprivate var footprintOutput: JobFootprint.Output? {
+        if let directory = self.outputDirectory { return .directory(Self.canonical(directory)) }
+        guard let name = self.names.first else { return nil }
+        if self.isKafkaTopic { return .topic(name) }
+        switch StoreConnector(rawValue: self.name) {
+        case .map: return .map(name)
+        case .queue: return .queue(name)
+        case .changes, .actorType, nil: return nil
+        }
+    }
+}

@@ -1,0 +1,46 @@
+internal import JobsCore
+internal import Synchronization
+
+/// The jobs that a program has submitted, and the order among them.
+///
+/// Isolation: the program's thread adds jobs; any thread may read.
+final class SubmittedJobs: Sendable {
+    private struct State {
+        var jobs: [RunningJob] = []
+        var order = JobOrder()
+
+        /// The results of ``JobOrder/upstream(of:)`` since the last change, because streams ask at every tick.
+        var upstream: [Int: [Int]] = [:]
+    }
+
+    private let state = Mutex(State())
+
+    /// The jobs in the order of their submission; the index of a job is its number.
+    var all: [RunningJob] { self.state.withLock { $0.jobs } }
+
+    func decide(_ footprint: JobFootprint) -> JobOrder.Decision { self.state.withLock { $0.order.decide(footprint) } }
+
+    func add(_ job: RunningJob, _ footprint: JobFootprint) {
+        self.state.withLock { state in
+            state.order.add(footprint, as: state.jobs.count)
+            state.jobs.append(job)
+            state.upstream = [:]
+        }
+    }
+
+    func noteAwaited(_ job: RunningJob) {
+        self.state.withLock { state in
+            if let number = state.jobs.lastIndex(where: { $0 === job }) { state.order.noteAwaited(number) }
+            state.upstream = [:]
+        }
+    }
+
+    /// Whether a job that feeds the stream with this number has not ended.
+    func hasUpstream(_ number: Int) -> Bool {
+        self.state.withLock { state in
+            let upstream = state.upstream[number] ?? state.order.upstream(of: number)
+            state.upstream[number] = upstream
+            return upstream.contains { !state.jobs[$0].hasEnded }
+        }
+    }
+}

@@ -1,0 +1,94 @@
+/// The directories, topics and collections that a job reads and writes.
+package struct JobFootprint: Hashable, Sendable {
+    package enum Input: Hashable, Sendable {
+        /// An absolute path that may have wildcards, and the value of the source's `:recursive`.
+        case files(String, isRecursive: Bool?)
+        case topic(String)
+        /// A regular expression for the names of topics.
+        case topics(String)
+        case map(String)
+        case queue(String)
+    }
+
+    package enum Output: Hashable, Sendable {
+        /// An absolute path.
+        case directory(String)
+        case topic(String)
+        case map(String)
+        case queue(String)
+
+        package var summary: String {
+            switch self {
+            case .directory(let path): "'\(path)'"
+            case .topic(let name): "the topic \(name)"
+            case .map(let name): "the map \(name)"
+            case .queue(let name): "the queue \(name)"
+            }
+        }
+
+        var isDirectory: Bool { if case .directory = self { true } else { false } }
+    }
+
+    /// The inputs that the job reads once, so that it misses later changes.
+    package var snapshots: [Input] = []
+
+    /// The inputs whose changes the job sees while it runs.
+    package var subscriptions: [Input] = []
+    package var outputs: [Output] = []
+
+    /// Whether the job ends without being cancelled.
+    package var isFinite = true
+
+    package init() {}
+
+    /// Returns the first of its outputs that one of these inputs reads.
+    func output(readBy inputs: [Input]) -> Output? {
+        self.outputs.first { output in inputs.contains { $0.reads(output) } }
+    }
+}
+
+extension JobFootprint.Input {
+    func reads(_ output: JobFootprint.Output) -> Bool {
+        switch (self, output) {
+        case (.files(let pattern, let isRecursive), .directory(let path)):
+            Self.pattern(pattern, reaches: path, isRecursive: isRecursive)
+        case (.topic(let read), .topic(let written)), (.map(let read), .map(let written)),
+            (.queue(let read), .queue(let written)):
+            read == written
+        case (.topics(let expression), .topic(let name)): name.hasPrefix(Self.literalPrefix(of: expression))
+        default: false
+        }
+    }
+
+    /// Whether the pattern may match a file in the directory; the answer is true in case of doubt.
+    private static func pattern(_ pattern: String, reaches directory: String, isRecursive: Bool?) -> Bool {
+        let (patterns, names) = (pattern.split(separator: "/"), directory.split(separator: "/"))
+        for (pattern, name) in zip(patterns, names) {
+            if pattern == "**" { return true }
+            guard pattern == name || self.mayMatch(pattern, name) else { return false }
+        }
+        if patterns.count > names.count { return true }
+        // A source skips a directory that only a wildcard matches, and descends into one that it names.
+        guard patterns.last == names.prefix(patterns.count).last || patterns.last?.contains("{") == true else {
+            return isRecursive == true
+        }
+        return patterns.count == names.count || isRecursive != false
+    }
+
+    /// Compares the literal text before the first and after the last wildcard.
+    private static func mayMatch(_ pattern: Substring, _ name: Substring) -> Bool {
+        let isWildcard: (Character) -> Bool = { "*?[]{}\\".contains($0) }
+        guard let first = pattern.firstIndex(where: isWildcard), let last = pattern.lastIndex(where: isWildcard) else {
+            return false
+        }
+        return name.hasPrefix(pattern[..<first]) && name.hasSuffix(pattern[last...].dropFirst())
+    }
+
+    /// The text with which every match of a regular expression starts.
+    private static func literalPrefix(of expression: String) -> Substring {
+        guard !expression.contains("|") else { return "" }
+        let prefix = expression.prefix { !".*+?()[]{}\\^$".contains($0) }
+        let isOptional = expression[prefix.endIndex...].first.map { "*?{".contains($0) } ?? false
+        return isOptional ? prefix.dropLast() : prefix
+    }
+}

@@ -1,0 +1,112 @@
+/// Orders the jobs of one program by the data that they write and read.
+///
+/// Jobs are numbered from 0 in the order of their submission. A job only waits for earlier ones, so there is no deadlock.
+package struct JobOrder: Sendable {
+    /// An earlier job for which a job waits before it starts.
+    package struct Prerequisite: Hashable, Sendable {
+        package enum Condition: Hashable, Sendable {
+            /// The earlier job writes this input, and must finish without an error.
+            case finished(JobFootprint.Output)
+            /// The earlier job uses a directory that this one replaces.
+            case ended
+            /// The earlier job runs alongside this one, and removes its previous output when it starts.
+            case started
+        }
+
+        package let job: Int
+        package let condition: Condition
+    }
+
+    /// A dependency that waiting cannot resolve.
+    package enum Hazard: Hashable, Sendable {
+        /// The new job reads once what a stream that does not end is writing.
+        case readsUnfinished(JobFootprint.Output, writer: Int)
+        /// An earlier job reads the previous contents of a directory that the new job writes.
+        case writesAfterRead(JobFootprint.Output, reader: Int)
+    }
+
+    package struct Decision: Hashable, Sendable {
+        package var prerequisites: [Prerequisite] = []
+        package var hazards: [Hazard] = []
+    }
+
+    private struct Job {
+        let footprint: JobFootprint
+
+        /// The earlier jobs whose output it reads, directly or through others.
+        let ancestors: Set<Int>
+
+        /// The earlier jobs for which it waits before it starts.
+        let prerequisites: [Int]
+    }
+
+    /// The jobs whose end the program has not awaited; it has handled the outcome of the others itself.
+    private var jobs: [Int: Job] = [:]
+
+    package init() {}
+
+    /// Decides what a job waits for, without adding it.
+    package func decide(_ footprint: JobFootprint) -> Decision {
+        var decision = Decision()
+        let ancestors = self.ancestors(of: footprint)
+        for (number, job) in self.jobs.sorted(by: { $0.key < $1.key }) {
+            let earlier = job.footprint
+            var condition: Prerequisite.Condition?
+            if let output = earlier.output(readBy: footprint.snapshots) {
+                if earlier.isFinite {
+                    condition = .finished(output)
+                } else if output.isDirectory {
+                    condition = .started
+                    decision.hazards.append(.readsUnfinished(output, writer: number))
+                }
+            } else if earlier.output(readBy: footprint.subscriptions)?.isDirectory == true {
+                condition = earlier.subscriptions.isEmpty && earlier.isFinite ? .ended : .started
+            }
+            if earlier.isFinite, let output = footprint.output(readBy: earlier.snapshots), output.isDirectory {
+                if condition == nil || condition == .started { condition = .ended }
+                if !ancestors.contains(number) { decision.hazards.append(.writesAfterRead(output, reader: number)) }
+            }
+            let sharesDirectory = footprint.outputs.contains { $0.isDirectory && earlier.outputs.contains($0) }
+            if sharesDirectory, earlier.isFinite, condition == nil { condition = .ended }
+            if let condition { decision.prerequisites.append(Prerequisite(job: number, condition: condition)) }
+        }
+        return decision
+    }
+
+    package mutating func add(_ footprint: JobFootprint, as number: Int) {
+        self.jobs[number] = Job(
+            footprint: footprint,
+            ancestors: self.ancestors(of: footprint),
+            prerequisites: self.decide(footprint).prerequisites.map(\.job)
+        )
+    }
+
+    /// Records that the program has waited for the end of a job.
+    package mutating func noteAwaited(_ number: Int) { self.jobs[number] = nil }
+
+    private func ancestors(of footprint: JobFootprint) -> Set<Int> {
+        self.jobs.reduce(into: []) { found, job in
+            guard job.value.footprint.output(readBy: footprint.snapshots) != nil else { return }
+            found.formUnion(job.value.ancestors.union([job.key]))
+        }
+    }
+
+    /// The jobs that feed a running stream and must stop before it, whatever the order of their submission.
+    ///
+    /// A job that depends on the stream in turn is left out, because the members of a cycle would wait for each other.
+    package func upstream(of number: Int) -> [Int] {
+        var downstream: Set<Int> = [number]
+        var pending = [number]
+        while let writer = pending.popLast() {
+            for (reader, job) in self.jobs where self.feeds(writer, reader) || job.prerequisites.contains(writer) {
+                if downstream.insert(reader).inserted { pending.append(reader) }
+            }
+        }
+        return self.jobs.keys.filter { !downstream.contains($0) && self.feeds($0, number) }.sorted()
+    }
+
+    private func feeds(_ writer: Int, _ reader: Int) -> Bool {
+        guard let writer = self.jobs[writer]?.footprint, let reader = self.jobs[reader]?.footprint else { return false }
+        return writer.output(readBy: reader.subscriptions) != nil
+    }
+}
