@@ -70,6 +70,38 @@ import Testing
         #expect(store[Array("a".utf8)]?.value == Array("second".utf8))
     }
 
+    @Test func `a fingerprint survives a snapshot, and tells a retry from a different request`() throws {
+        let header = try #require(IdempotencyKey(bytes: [9]))
+        func command(legacy: UInt8, digest: UInt8?) -> [UInt8] {
+            var command = KeyValueCommand(key: [1], value: [legacy], request: IdempotencyKey(bytes: [legacy]))
+            command.fingerprint = digest.map { RequestFingerprint(key: header, digest: [$0]) }
+            return command.encoded
+        }
+        var store = KeyValueStore()
+        _ = try store.apply(command(legacy: 1, digest: nil), at: LogIndex(rawValue: 1))
+        _ = try store.apply(command(legacy: 2, digest: 7), at: LogIndex(rawValue: 2))
+        var restored = KeyValueStore()
+        for part in store.parts { _ = restored.restore(part[...]) }
+
+        let retries = [command(legacy: 3, digest: 7), command(legacy: 2, digest: nil), command(legacy: 4, digest: 8)]
+        let outcomes = try retries.map { KeyValueOutcome(try restored.apply($0, at: LogIndex(rawValue: 3))) }
+
+        #expect(outcomes == [.done(version: 2), .done(version: 2), .keyReused])
+        #expect(restored[[1]]?.value == [2])
+    }
+
+    @Test func `the key of a fingerprint is free again when its request is forgotten`() throws {
+        var remembered = RememberedOutcomes()
+        let keys = (0..<3).compactMap { IdempotencyKey(bytes: [$0]) }
+        let fingerprint = RequestFingerprint(key: keys[2], digest: [1])
+
+        remembered.add(.absent, for: keys[0], fingerprint: fingerprint, limit: 1)
+        remembered.add(.absent, for: keys[1], limit: 1)
+
+        #expect(remembered[keys[0], fingerprint] == nil)
+        #expect(!remembered.hasFingerprints)
+    }
+
     @Test func `the oldest requests are forgotten first`() {
         var remembered = RememberedOutcomes()
         let requests = (0..<5).compactMap { IdempotencyKey(bytes: [$0]) }

@@ -31,6 +31,12 @@ package struct KeyValueCommand: Hashable, Sendable {
     /// Names a request that may come twice and shall take effect once.
     package var request: IdempotencyKey?
 
+    /// Lets the store refuse a different request under the same key; it is encoded only together with ``request``.
+    package var fingerprint: RequestFingerprint?
+
+    /// The version of the service that reads commands with a fingerprint.
+    package static let fingerprintVersion = 2
+
     package init(key: [UInt8], value: [UInt8]?, condition: Condition = .none, request: IdempotencyKey? = nil) {
         self.key = key
         self.value = value
@@ -41,13 +47,20 @@ package struct KeyValueCommand: Hashable, Sendable {
     private enum Tag {
         static let set: UInt8 = 1
         static let remove: UInt8 = 2
+
+        /// It is followed by a fingerprint and by a command with one of the other tags.
+        static let fingerprinted: UInt8 = 3
     }
 
     /// Of those that this version knows.
-    static let newestKind = Tag.remove
+    static let newestKind = Tag.fingerprinted
 
     package var encoded: [UInt8] {
         var writer = ByteWriter()
+        if let fingerprint, self.request != nil {
+            writer.append(Tag.fingerprinted)
+            fingerprint.append(to: &writer)
+        }
         writer.append(self.value == nil ? Tag.remove : Tag.set)
         switch self.condition {
         case .none: writer.append(0 as UInt8)
@@ -70,6 +83,10 @@ package struct KeyValueCommand: Hashable, Sendable {
     /// Nil for bytes that aren't a command of this version, or one that is too large.
     package init?(_ bytes: [UInt8]) {
         var reader = ByteReader(bytes[...])
+        if bytes.first == Tag.fingerprinted {
+            guard reader.read(UInt8.self) != nil, let fingerprint = RequestFingerprint(&reader) else { return nil }
+            self.fingerprint = fingerprint
+        }
         guard let tag = reader.read(UInt8.self), tag == Tag.set || tag == Tag.remove,
             let condition = Self.condition(&reader), let hasRequest = reader.read(UInt8.self), hasRequest <= 1
         else { return nil }
@@ -110,6 +127,8 @@ package enum KeyValueOutcome: Hashable, Sendable {
     case full
     /// Bytes that are no command, or one that is too large.
     case unreadable
+    /// An earlier request had the same idempotency key and a different fingerprint.
+    case keyReused
 
     package var encoded: [UInt8] {
         let (tag, version): (UInt8, UInt64) =
@@ -119,6 +138,7 @@ package enum KeyValueOutcome: Hashable, Sendable {
             case .absent: (2, 0)
             case .full: (3, 0)
             case .unreadable: (4, 0)
+            case .keyReused: (5, 0)
             }
         var writer = ByteWriter()
         writer.append(tag)
@@ -147,6 +167,7 @@ package enum KeyValueOutcome: Hashable, Sendable {
         case 2: self = .absent
         case 3: self = .full
         case 4: self = .unreadable
+        case 5: self = .keyReused
         default: return nil
         }
     }

@@ -4,5 +4,9 @@ extension ServiceKind {
     /// Key-value groups of users, served at `/v1/raft`.
     ///
     /// The name `maps` is stored on disk and cannot change.
-    package static let raftKV = ServiceKind(name: "maps", machine: KeyValueStore.self)
+    package static let raftKV = ServiceKind(
+        name: "maps",
+        version: KeyValueCommand.fingerprintVersion,
+        machine: KeyValueStore.self
+    )
 }

@@ -28,6 +28,7 @@ package struct KeyValueStore: StateMachine {
     /// The shards are copied one by one when they change while a snapshot is being written.
     private static let shardCount = 256
     private static let rememberedPart: UInt8 = 1
+    private static let fingerprintedPart: UInt8 = 2
     private static let itemsPart: UInt8 = 0
 
     private var shards: [[[UInt8]: Item]]
@@ -57,11 +58,13 @@ package struct KeyValueStore: StateMachine {
             try UnreadableCommand.check(bytes, newest: KeyValueCommand.newestKind)
             return KeyValueOutcome.unreadable.encoded
         }
-        if let request = command.request, let known = self.remembered[request] { return known.encoded }
+        if let request = command.request, let known = self.remembered[request, command.fingerprint] {
+            return known.encoded
+        }
         let count = self.count
         let outcome = self.perform(command, at: index)
         if let request = command.request {
-            self.remembered.add(outcome, for: request, limit: Self.rememberedLimit)
+            self.remembered.add(outcome, for: request, fingerprint: command.fingerprint, limit: Self.rememberedLimit)
         }
         return self.count > count ? outcome.encodedOfNewKey : outcome.encoded
     }
@@ -137,7 +140,7 @@ package struct KeyValueStore: StateMachine {
         guard number <= Self.shardCount else { return nil }
         var writer = ByteWriter()
         guard number < Self.shardCount else {
-            writer.append(Self.rememberedPart)
+            writer.append(self.remembered.hasFingerprints ? Self.fingerprintedPart : Self.rememberedPart)
             self.remembered.append(to: &writer)
             return writer.bytes
         }
@@ -154,7 +157,10 @@ package struct KeyValueStore: StateMachine {
         var reader = ByteReader(part)
         switch reader.read(UInt8.self) {
         case Self.itemsPart: return self.restoreItems(&reader)
-        case Self.rememberedPart: return self.remembered.restore(&reader, limit: Self.rememberedLimit)
+        case Self.rememberedPart:
+            return self.remembered.restore(&reader, hasFingerprints: false, limit: Self.rememberedLimit)
+        case Self.fingerprintedPart:
+            return self.remembered.restore(&reader, hasFingerprints: true, limit: Self.rememberedLimit)
         default: return false
         }
     }

@@ -1,43 +1,73 @@
 internal import ClusterCore
 internal import WireFormat
 
-/// What came of the newest requests that may come again.
+/// The outcomes of the newest requests that may be retried.
 struct RememberedOutcomes: Sendable {
-    private var outcomes: [IdempotencyKey: KeyValueOutcome] = [:]
+    private struct Entry {
+        let outcome: KeyValueOutcome
+        let fingerprint: RequestFingerprint?
+    }
+
+    private var entries: [IdempotencyKey: Entry] = [:]
+
+    /// The request that used the key of each fingerprint.
+    private var owners: [IdempotencyKey: IdempotencyKey] = [:]
 
     /// In the order in which they came; a ring once it is full.
     private var order: [IdempotencyKey] = []
     private var oldest = 0
 
-    subscript(request: IdempotencyKey) -> KeyValueOutcome? { self.outcomes[request] }
+    /// Earlier releases cannot read a snapshot with fingerprints.
+    var hasFingerprints: Bool { !self.owners.isEmpty }
 
-    mutating func add(_ outcome: KeyValueOutcome, for request: IdempotencyKey, limit: Int) {
+    /// Returns the answer to a request that must not be executed, or nil if the request is new.
+    subscript(request: IdempotencyKey, fingerprint: RequestFingerprint? = nil) -> KeyValueOutcome? {
+        guard let fingerprint, let entry = self.owners[fingerprint.key].flatMap({ self.entries[$0] }) else {
+            return self.entries[request]?.outcome
+        }
+        return entry.fingerprint == fingerprint ? entry.outcome : .keyReused
+    }
+
+    mutating func add(
+        _ outcome: KeyValueOutcome,
+        for request: IdempotencyKey,
+        fingerprint: RequestFingerprint? = nil,
+        limit: Int
+    ) {
         if self.order.count < limit {
             self.order.append(request)
         } else {
-            self.outcomes[self.order[self.oldest]] = nil
+            let evicted = self.entries.removeValue(forKey: self.order[self.oldest])
+            if let key = evicted?.fingerprint?.key { self.owners[key] = nil }
             self.order[self.oldest] = request
             self.oldest = (self.oldest + 1) % limit
         }
-        self.outcomes[request] = outcome
+        self.entries[request] = Entry(outcome: outcome, fingerprint: fingerprint)
+        if let fingerprint { self.owners[fingerprint.key] = request }
     }
 
-    /// Oldest first.
+    /// Writes the entries, oldest first; each has a flag and an optional fingerprint if ``hasFingerprints`` is true.
     func append(to writer: inout ByteWriter) {
         for place in self.order.indices {
             let request = self.order[(self.oldest + place) % self.order.count]
+            let entry = self.entries[request]
             request.append(to: &writer)
-            writer.append((self.outcomes[request] ?? .unreadable).encoded)
+            writer.append((entry?.outcome ?? .unreadable).encoded)
+            guard self.hasFingerprints else { continue }
+            writer.append(entry?.fingerprint == nil ? 0 : 1 as UInt8)
+            entry?.fingerprint?.append(to: &writer)
         }
     }
 
-    mutating func restore(_ reader: inout ByteReader, limit: Int) -> Bool {
+    mutating func restore(_ reader: inout ByteReader, hasFingerprints: Bool, limit: Int) -> Bool {
         self = RememberedOutcomes()
         while reader.count > 0 {
             guard let request = IdempotencyKey(&reader), let outcome = KeyValueOutcome(&reader),
-                self.order.count < limit
+                self.order.count < limit, let flag = hasFingerprints ? reader.read(UInt8.self) : 0
             else { return false }
-            self.add(outcome, for: request, limit: limit)
+            let fingerprint = flag == 1 ? RequestFingerprint(&reader) : nil
+            guard flag == 0 || fingerprint != nil else { return false }
+            self.add(outcome, for: request, fingerprint: fingerprint, limit: limit)
         }
         return true
     }

@@ -157,7 +157,7 @@ extension ClusterBuiltins {
         case .done: return true
         case .conflict, .absent: return false
         case .full: throw EvaluationError(.host(message: "the group '\(group)' has as much as it may"), at: range)
-        case .unreadable:
+        case .unreadable, .keyReused:
             throw EvaluationError(.host(message: "can't read the answer: run the same weir everywhere"), at: range)
         }
     }

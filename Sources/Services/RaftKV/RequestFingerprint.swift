@@ -1,0 +1,28 @@
+package import ClusterCore
+internal import WireFormat
+
+/// The idempotency key of an HTTP request, with a digest of the content that a retry must repeat.
+package struct RequestFingerprint: Hashable, Sendable {
+    let key: IdempotencyKey
+    let digest: [UInt8]
+
+    private static let digestBytesLimit = 64
+
+    package init(key: IdempotencyKey, digest: [UInt8]) {
+        precondition(digest.count <= Self.digestBytesLimit, "a longer digest could not be read")
+        self.key = key
+        self.digest = digest
+    }
+
+    init?(_ reader: inout ByteReader) {
+        guard let key = IdempotencyKey(&reader), let digest = reader.readCounted(limit: Self.digestBytesLimit) else {
+            return nil
+        }
+        self.init(key: key, digest: Array(digest))
+    }
+
+    func append(to writer: inout ByteWriter) {
+        self.key.append(to: &writer)
+        writer.append(counted: self.digest)
+    }
+}
