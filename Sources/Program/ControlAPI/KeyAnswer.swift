@@ -44,6 +44,7 @@ struct KeyAnswer {
                 HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"),
                 "can't store the value: the group has as much as it may; remove something"
             )
+        case .keyReused: throw .reusedIdempotencyKey
         case .unreadable, nil:
             throw Problem(.internalServerError, "can't read the answer: nodes of different versions are at work")
         }

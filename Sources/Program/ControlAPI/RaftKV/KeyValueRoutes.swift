@@ -205,12 +205,14 @@ struct KeyValueRoutes {
             throw ClusterError.noSuchGroup(place.group)
         }
         await self.maps.note(place.group, of: self.node)
-        let command = KeyValueCommand(
-            key: place.key,
-            value: value,
-            condition: condition,
-            request: try Self.idempotencyKey(request, body: body)
-        )
+        var command = KeyValueCommand(key: place.key, value: value, condition: condition)
+        let resource = [Array(Self.path.utf8), Array(place.group.utf8), place.key]
+        if let identity = try RequestIdentity(request, resource: resource, body: .value(body)) {
+            command.request = identity.legacyKey
+            if await self.node.version(of: .raftKV) >= KeyValueCommand.fingerprintVersion {
+                command.fingerprint = RequestFingerprint(key: identity.key, digest: identity.fingerprint.bytes)
+            }
+        }
         let result = try await self.node.call(.command(command.encoded), group: place.group)
         return try KeyAnswer(toChange: result).response
     }
@@ -268,19 +270,4 @@ struct KeyValueRoutes {
             )
         }
     }
-
-    /// Names the request with all that it says: another one with the same header isn't taken for it.
-    static func idempotencyKey(_ request: Request, body: [UInt8]) throws -> IdempotencyKey? {
-        guard let text = request.headers[.idempotencyKey] else { return nil }
-        guard IdempotencyKey(bytes: Array(text.utf8)) != nil else {
-            throw Problem(.badRequest, "can't use an Idempotency-Key of more than \(IdempotencyKey.bytesLimit) bytes")
-        }
-        let parts = [text, request.method.rawValue, request.uri.path].map { "\($0.utf8.count) \($0)" }
-        return IdempotencyKey(bytes: Digest(of: Array(parts.joined().utf8) + body).bytes)
-    }
-}
-
-extension HTTPField.Name {
-    /// Source: draft-ietf-httpapi-idempotency-key-header.
-    static let idempotencyKey = HTTPField.Name("Idempotency-Key") ?? .eTag
 }

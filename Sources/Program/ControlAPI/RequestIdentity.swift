@@ -1,0 +1,103 @@
+import ClusterCore
+import Credentials
+import HTTPTypes
+import Hummingbird
+import WireFormat
+
+/// Identifies a request with an `Idempotency-Key`, so that a retry can be told from a different request with the same key.
+///
+/// See `docs/decisions/0104-an-idempotency-key-has-a-fingerprint.md`.
+struct RequestIdentity: Sendable {
+    /// A request body, and how it is compared.
+    enum Body {
+        case none
+        /// It is compared as a JSON value if it is one, and otherwise byte by byte.
+        case value([UInt8])
+        /// Each line is compared as a value.
+        case lines([UInt8])
+
+        fileprivate var bytes: [UInt8] {
+            switch self {
+            case .none: []
+            case .value(let bytes), .lines(let bytes): bytes
+            }
+        }
+
+        fileprivate var canonicalParts: [[UInt8]] {
+            switch self {
+            case .none: []
+            case .value(let bytes): [Self.canonical(bytes)]
+            case .lines(let bytes): bytes.split(separator: UInt8(ascii: "\n")).map { Self.canonical(Array($0)) }
+            }
+        }
+
+        private static func canonical(_ bytes: [UInt8]) -> [UInt8] {
+            let encoded = try? ValueDocument.read(bytes, "the body") { value, _ in try ValueDocument.encodedKey(value) }
+            return encoded.map { [1] + $0 } ?? [0] + bytes
+        }
+    }
+
+    /// A digest of the header, the method and the resource.
+    let key: IdempotencyKey
+
+    /// A digest of the body and the options, which a retry must repeat.
+    let fingerprint: Digest
+
+    /// The key under which earlier releases record the request.
+    let legacyKey: IdempotencyKey
+
+    /// Returns nil if the request has no `Idempotency-Key`.
+    ///
+    /// `resource` is the route followed by the decoded parts of the path, so that their spelling does not matter. `span` is
+    /// the `ttl` or `delay` of the request in milliseconds.
+    init?(_ request: Request, resource: [[UInt8]], body: Body, span: Int64? = nil) throws(Problem) {
+        guard let header = try Self.header(of: request) else { return nil }
+        let method = request.method.rawValue
+        self.key = Self.key(Self.digest(of: [Array(header.utf8), Array(method.utf8)] + resource))
+        self.fingerprint = Self.digest(of: [span.map { Array("\($0)".utf8) } ?? []] + body.canonicalParts)
+        self.legacyKey = Self.legacyKey([header, method, request.uri.path], body: body.bytes)
+    }
+
+    /// The key of a submission to `path`; the catalog of jobs stores its fingerprint separately.
+    static func submissionKey(of request: Request, path: String) throws(Problem) -> IdempotencyKey? {
+        try self.header(of: request).map { self.legacyKey([$0, request.method.rawValue, path], body: []) }
+    }
+
+    private static func header(of request: Request) throws(Problem) -> String? {
+        guard let text = request.headers[.idempotencyKey] else { return nil }
+        guard (1...IdempotencyKey.bytesLimit).contains(text.utf8.count) else {
+            throw Problem(.badRequest, "an Idempotency-Key must have from 1 to \(IdempotencyKey.bytesLimit) bytes")
+        }
+        return text
+    }
+
+    private static func legacyKey(_ texts: [String], body: [UInt8]) -> IdempotencyKey {
+        self.key(Digest(of: Array(texts.map { "\($0.utf8.count) \($0)" }.joined().utf8) + body))
+    }
+
+    private static func digest(of parts: [[UInt8]]) -> Digest {
+        var writer = ByteWriter()
+        for part in parts { writer.append(counted: part) }
+        return Digest(of: writer.bytes)
+    }
+
+    private static func key(_ digest: Digest) -> IdempotencyKey {
+        guard let key = IdempotencyKey(bytes: digest.bytes) else { preconditionFailure("a digest fits into a key") }
+        return key
+    }
+}
+
+extension Problem {
+    static var reusedIdempotencyKey: Problem {
+        Problem(
+            .unprocessableContent,
+            "this Idempotency-Key was already used for this method and path with a different body, ttl or delay, so nothing "
+                + "was changed; use a new key for a new request"
+        )
+    }
+}
+
+extension HTTPField.Name {
+    /// Source: draft-ietf-httpapi-idempotency-key-header.
+    static let idempotencyKey = HTTPField.Name("Idempotency-Key") ?? .eTag
+}
