@@ -82,7 +82,7 @@ struct DataRoutes {
 
     private func restore(_ request: Request) async throws -> Response {
         let body = try await request.wholeBody(upTo: Self.bodyBytesLimit)
-        let remembered = try RememberedRequest(request, body: body)
+        let remembered = try await RememberedRequest(request, "snapshot", body: .lines(body), in: self.data)
         let operations = try SnapshotLines.entries(in: body).map(\.operation)
         guard operations.count < DataTransaction.portionLimit else {
             throw Problem(

@@ -34,11 +34,20 @@ struct MapRoutes {
             let body = try await Self.value(of: request)
             let value = try ValueDocument.encoded(json: body, Self.noun)
             let milliseconds = try RequestPath.span("ttl", of: request, atLeast: 1)
-            return try await self.change(request, key, .set(key, value, milliseconds: milliseconds), body: body)
+            let remembered = try await RememberedRequest(
+                request,
+                "entry",
+                key,
+                body: .value(body),
+                span: milliseconds,
+                in: self.data
+            )
+            return try await self.change(request, key, .set(key, value, milliseconds: milliseconds), remembered)
         }
         group.delete(":map/**") { request, _ in
             let key = try Self.key(of: request)
-            return try await self.change(request, key, .remove(key), body: [])
+            let remembered = try await RememberedRequest(request, "entry", key, in: self.data)
+            return try await self.change(request, key, .remove(key), remembered)
         }
     }
 
@@ -95,10 +104,9 @@ struct MapRoutes {
         _ request: Request,
         _ key: DataKey,
         _ operation: DataTransaction.Operation,
-        body: [UInt8]
+        _ remembered: RememberedRequest?
     ) async throws -> Response {
         let preconditions = try Preconditions(request.headers)
-        let remembered = try RememberedRequest(request, body: body)
         for _ in 0..<DataAccess.attemptLimit {
             let (version, isChosen) = try await self.expectedVersion(by: preconditions, of: key)
             let reads = version.map { [DataTransaction.Read(key, version: $0)] } ?? []

@@ -30,7 +30,7 @@ struct QueueRoutes {
         }
         group.post(":queue/take") { request, context in
             let queue = try Self.queue(of: request)
-            let remembered = try RememberedRequest(request, body: [])
+            let remembered = try await RememberedRequest(request, "take", queue, in: self.data)
             return try await self.wait(request, context, for: queue) { try await self.take(from: queue, remembered) }
         }
         group.post(":queue/lease") { request, context in
@@ -57,7 +57,14 @@ struct QueueRoutes {
         let value = try ValueDocument.encoded(json: body, "the item")
         let delay = try RequestPath.span("delay", of: request) ?? 0
         let transaction = DataTransaction(operations: [.append(queue, value, milliseconds: delay)])
-        let remembered = try RememberedRequest(request, body: body)
+        let remembered = try await RememberedRequest(
+            request,
+            "queue",
+            queue,
+            body: .value(body),
+            span: delay,
+            in: self.data
+        )
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem.otherVersions
         }
@@ -90,7 +97,12 @@ struct QueueRoutes {
         let transaction = DataTransaction(
             operations: [.take(try Self.queue(of: request), number: item.number, attempt: item.attempt)]
         )
-        let remembered = try RememberedRequest(request, body: [])
+        let remembered = try await RememberedRequest(
+            request,
+            "item \(item.number)-\(item.attempt)",
+            try Self.queue(of: request),
+            in: self.data
+        )
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem(
                 .notFound,

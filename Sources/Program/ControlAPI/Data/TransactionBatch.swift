@@ -11,7 +11,7 @@ struct TransactionBatch: Sendable {
         /// Nil for one that may happen as often as it comes.
         let remembered: RememberedRequest?
 
-        var reads: [DataKey] { self.requested.reads + (self.remembered.map { [$0.key] } ?? []) }
+        var reads: [DataKey] { self.requested.reads + (self.remembered?.keys ?? []) }
     }
 
     /// What a client is told.
@@ -46,7 +46,7 @@ struct TransactionBatch: Sendable {
     mutating func add(_ member: Member) -> Bool {
         let requested = member.requested
         if !self.outcomes.isEmpty {
-            let count = self.course.transaction.operations.count + requested.operations.count + 1
+            let count = self.course.transaction.operations.count + requested.operations.count + 2
             guard !self.isClosed, !requested.needsItems,
                 member.remembered == nil || !requested.readsNews(of: self.course),
                 count <= DataTransaction.portionLimit, self.course.byteCount < Self.bytesLimit
@@ -58,17 +58,19 @@ struct TransactionBatch: Sendable {
     }
 
     private mutating func outcome(of member: Member) -> Outcome {
-        if let remembered = member.remembered, let known = self.course.value(remembered.key) {
-            return .known(String(decoding: known.value, as: UTF8.self), version: known.version)
-        }
         // One that is refused changes nothing.
         var course = self.course
         do {
+            if let known = try member.remembered?.answer(in: course.value) {
+                return .known(known.text, version: known.version)
+            }
             let answers = try member.requested.carryOut(in: &course)
             defer { self.course = course }
             guard let remembered = member.remembered else { return .done(answers) }
             let text = RequestedTransaction.text(of: answers, version: nil, items: [])
-            course.set(remembered.key, Array(text.utf8), milliseconds: RememberedRequest.milliseconds)
+            for row in remembered.rows(answer: text) {
+                course.set(row.key, row.value, milliseconds: RememberedRequest.milliseconds)
+            }
             return .known(text, version: nil)
         } catch {
             return .refused(error)

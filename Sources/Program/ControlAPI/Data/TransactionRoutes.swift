@@ -32,7 +32,7 @@ struct TransactionRoutes {
     private func perform(_ request: Request) async throws -> Response {
         let body = try await request.wholeBody(upTo: Self.bodyBytesLimit)
         let requested = try RequestedTransaction(json: body)
-        let remembered = try RememberedRequest(request, body: body)
+        let remembered = try await RememberedRequest(request, "transaction", body: .value(body), in: self.data)
         guard remembered == nil || !requested.takesItems else {
             throw Problem(
                 .badRequest,
