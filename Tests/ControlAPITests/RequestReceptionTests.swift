@@ -10,7 +10,9 @@ import Testing
 
 @Suite struct RequestReceptionTests {
     private static func head(_ headers: HTTPHeaders, version: HTTPVersion = .http1_1) -> HTTPServerRequestPart {
-        .head(HTTPRequestHead(version: version, method: .PUT, uri: "/v1/raft/a/b", headers: headers))
+        var headers = headers
+        headers.add(name: "Host", value: "localhost")
+        return .head(HTTPRequestHead(version: version, method: .PUT, uri: "/v1/raft/a/b", headers: headers))
     }
 
     /// The statuses of the answers that the client gets.

@@ -15,25 +15,36 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    private enum Kept {
+    private enum Input {
         case part(HTTPServerRequestPart)
         case event(Any)
+        case error(any Error)
+    }
+
+    private enum Phase {
+        case idle
+        case receiving(PlainKeyRequest, HTTPRequestHead)
+        /// The request is complete, but the client has not read enough of the earlier responses.
+        case blocked(PlainKeyRequest)
+        case executing
+
+        var queuesInput: Bool {
+            switch self {
+            case .idle, .receiving: false
+            case .blocked, .executing: true
+            }
+        }
     }
 
     private let service: KeyService
 
     /// Requests that the router has, and hasn't answered.
     private var routedCount = 0
-
-    /// The one that is answered here, and as much of its body as has come.
-    private var request: PlainKeyRequest?
+    private var phase = Phase.idle
     private var body = ByteBuffer()
 
-    /// Its end has come, and the group was asked.
-    private var isAsking = false
-
-    /// What came behind it, so that answers keep the order of requests; nothing more is read meanwhile.
-    private var kept: [Kept] = []
+    /// The input that follows the current request; it is limited to one batch of reads, because reading stops meanwhile.
+    private var queue = CircularBuffer<Input>()
     private var isReadHeld = false
 
     /// The `Date` of answers in this second.
@@ -44,72 +55,104 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: Requests
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        let part = self.unwrapInboundIn(data)
-        guard !self.isAsking else { return self.kept.append(.part(part)) }
-        if case .head(let head) = part {
-            self.request = self.routedCount == 0 ? PlainKeyRequest(head, of: self.service) : nil
-            if self.request == nil { self.routedCount += 1 }
-        }
-        guard let request else { return context.fireChannelRead(data) }
-        switch part {
-        case .head: self.body.clear()
-        case .body(var bytes): self.body.writeBuffer(&bytes)
-        case .end: self.ask(request, context)
-        }
+        self.receive(.part(self.unwrapInboundIn(data)), context)
     }
 
-    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-        // The end of the input, or of the server, ends the connection where nobody else knows of a request.
-        guard self.request == nil else { return self.kept.append(.event(event)) }
-        context.fireUserInboundEventTriggered(event)
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) { self.receive(.event(event), context) }
+
+    func errorCaught(context: ChannelHandlerContext, error: any Error) { self.receive(.error(error), context) }
+
+    func channelWritabilityChanged(context: ChannelHandlerContext) {
+        context.fireChannelWritabilityChanged()
+        guard case .blocked(let request) = self.phase else { return }
+        self.execute(request, context)
+        self.resume(context)
     }
 
-    /// Somebody asks on without waiting for answers.
-    private var isFull: Bool { self.isAsking && !self.kept.isEmpty }
+    func channelInactive(context: ChannelHandlerContext) {
+        self.queue.removeAll()
+        context.fireChannelInactive()
+    }
 
     func read(context: ChannelHandlerContext) {
-        if self.isFull { self.isReadHeld = true } else { context.read() }
+        if self.queue.isEmpty { context.read() } else { self.isReadHeld = true }
     }
 
-    private func ask(_ request: PlainKeyRequest, _ context: ChannelHandlerContext) {
-        self.isAsking = true
-        let loop = context.eventLoop
-        let bound = NIOLoopBound((self, context), eventLoop: loop)
+    private func receive(_ input: Input, _ context: ChannelHandlerContext) {
+        if self.phase.queuesInput || !self.queue.isEmpty {
+            self.queue.append(input)
+        } else {
+            self.process(input, context)
+        }
+    }
+
+    private func process(_ input: Input, _ context: ChannelHandlerContext) {
+        switch (input, self.phase) {
+        case (.part(.head(let head)), _):
+            guard self.routedCount == 0, let request = PlainKeyRequest(head, of: self.service) else {
+                return self.route(head, context)
+            }
+            self.phase = .receiving(request, head)
+            self.body.clear()
+        case (.part(.body(var bytes)), .receiving): self.body.writeBuffer(&bytes)
+        case (.part(.end), .receiving(let request, _)): self.execute(request, context)
+        case (.part(let part), _): context.fireChannelRead(self.wrapInboundOut(part))
+        case (.event(let event), _):
+            self.routeIncompleteRequest(context)
+            context.fireUserInboundEventTriggered(event)
+        case (.error(let error), _):
+            self.routeIncompleteRequest(context)
+            context.fireErrorCaught(error)
+        }
+    }
+
+    private func route(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+        self.routedCount += 1
+        context.fireChannelRead(self.wrapInboundOut(.head(head)))
+    }
+
+    /// The router decides what an error, a shutdown or the end of the input does to an incomplete request.
+    private func routeIncompleteRequest(_ context: ChannelHandlerContext) {
+        guard case .receiving(_, let head) = self.phase else { return }
+        self.phase = .idle
+        self.route(head, context)
+        if self.body.readableBytes > 0 { context.fireChannelRead(self.wrapInboundOut(.body(self.body))) }
+        context.fireChannelReadComplete()
+    }
+
+    private func execute(_ request: PlainKeyRequest, _ context: ChannelHandlerContext) {
+        guard context.channel.isWritable else { return self.phase = .blocked(request) }
+        self.phase = .executing
         let message: GroupRequest
         do {
             message = try request.message(Array(self.body.readableBytesView))
         } catch {
-            let problem = error as? Problem ?? .otherVersions
-            guard let answer = try? KeyAnswer(problem) else { return context.close(promise: nil) }
-            self.send(answer, context)
-            return self.goOn(context)
+            return self.finish(try? KeyAnswer(error as? Problem ?? .otherVersions), context)
         }
+        let loop = context.eventLoop
+        let bound = NIOLoopBound((self, context), eventLoop: loop)
         self.service.call(message, request.group) { result in
             loop.execute {
                 let (requests, context) = bound.value
-                // Texts and numbers can always be encoded.
-                guard let answer = try? request.answer(result) else { return context.close(promise: nil) }
-                requests.send(answer, context)
-                requests.goOn(context)
+                requests.finish(try? request.answer(result), context)
+                requests.resume(context)
             }
         }
     }
 
-    /// Lets go what was kept.
-    private func goOn(_ context: ChannelHandlerContext) {
-        self.isAsking = false
-        self.request = nil
-        guard !self.kept.isEmpty else { return }
-        let kept = self.kept
-        self.kept = []
-        for item in kept {
-            switch item {
-            case .part(let part): self.channelRead(context: context, data: self.wrapInboundOut(part))
-            case .event(let event): self.userInboundEventTriggered(context: context, event: event)
-            }
-        }
+    private func finish(_ answer: KeyAnswer?, _ context: ChannelHandlerContext) {
+        // Texts and numbers can always be encoded.
+        guard let answer else { return context.close(promise: nil) }
+        self.send(answer, context)
+        self.phase = .idle
+    }
+
+    /// Processes queued input until another request has to wait.
+    private func resume(_ context: ChannelHandlerContext) {
+        guard !self.queue.isEmpty else { return }
+        while !self.phase.queuesInput, let input = self.queue.popFirst() { self.process(input, context) }
         context.fireChannelReadComplete()
-        guard self.isReadHeld, !self.isFull else { return }
+        guard self.isReadHeld, self.queue.isEmpty else { return }
         self.isReadHeld = false
         context.read()
     }

@@ -1,3 +1,4 @@
+import HTTPTypes
 import HummingbirdCore
 import Logging
 import NIOCore
@@ -16,6 +17,8 @@ final class ClientPresence: Sendable {
 
 /// Takes in the requests of a connection: asks for bodies that clients hold back (RFC 9110 §10.1.1), ends those that take for ever,
 /// and sees clients go.
+///
+/// It also enforces the rules of RFC 9112 for `Host`, `Connection` and HTTP/1.0, for the router and the fast path alike.
 final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
@@ -34,6 +37,16 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether the newest request waits to be told that its body may come.
     private var isAskedFor = false
     private var deadline: Scheduled<Void>?
+
+    /// Set once the last request of the connection has arrived; later requests are discarded.
+    private var last: LastRequest?
+
+    private struct LastRequest {
+        let head: HTTPRequestHead
+
+        /// Why it is refused without reaching the router.
+        let refusal: Problem?
+    }
 
     /// When the connection was made, or the newest answer ended.
     private var idleSince = NIODeadline.uptimeNanoseconds(0)
@@ -72,13 +85,9 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: Requests
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+        guard self.last == nil || self.isReadingBody else { return }
         switch self.unwrapInboundIn(data) {
-        case .head(let head):
-            self.openCount += 1
-            self.isReadingBody = true
-            self.isAskedFor =
-                head.version != .http1_0 && head.headers.first(name: "expect")?.lowercased() == "100-continue"
-            self.askForBody(context)
+        case .head(let head): return self.receive(head, context)
         case .body: break
         case .end:
             self.isReadingBody = false
@@ -87,6 +96,27 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
             self.deadline = nil
         }
         context.fireChannelRead(data)
+    }
+
+    private func receive(_ head: HTTPRequestHead, _ context: ChannelHandlerContext) {
+        var head = head
+        let fields = ConnectionFields(head)
+        self.openCount += 1
+        guard fields.hasValidHost else {
+            let refusal = Problem(.badRequest, "a request must have exactly one Host header")
+            self.last = LastRequest(head: head, refusal: refusal)
+            // The router answers a parser error with 400 after the earlier responses, and closes the connection.
+            return context.fireErrorCaught(HTTPParserError.invalidHeaderToken)
+        }
+        if fields.closesConnection {
+            // The router recognises only this spelling.
+            head.headers.replaceOrAdd(name: "Connection", value: "close")
+            self.last = LastRequest(head: head, refusal: nil)
+        }
+        self.isReadingBody = true
+        self.isAskedFor = fields.expectsContinue
+        self.askForBody(context)
+        context.fireChannelRead(self.wrapInboundOut(.head(head)))
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
@@ -135,7 +165,11 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let part = self.unwrapOutboundIn(data)
-        context.write(data, promise: promise)
+        if case .head(let head) = part, let last, self.openCount == 1 {
+            self.write(head, answering: last, context, promise: promise)
+        } else {
+            context.write(data, promise: promise)
+        }
         switch part {
         case .head: self.isAnswering = true
         case .body: break
@@ -145,6 +179,28 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
             self.idleSince = context.eventLoop.now
             self.askForBody(context)
         }
+    }
+
+    private func write(
+        _ head: HTTPResponseHead,
+        answering request: LastRequest,
+        _ context: ChannelHandlerContext,
+        promise: EventLoopPromise<Void>?
+    ) {
+        var head = head
+        head.headers.replaceOrAdd(name: "Connection", value: "close")
+        if request.head.version == .http1_0 {
+            // The encoder then ends a body of unknown length with the connection, and not with chunks.
+            head.version = .http1_0
+            head.headers.remove(name: "Transfer-Encoding")
+        }
+        let body = request.head.method == .HEAD ? nil : try? request.refusal?.document
+        if let body {
+            head.headers.replaceOrAdd(name: "Content-Type", value: Problem.type)
+            head.headers.replaceOrAdd(name: "Content-Length", value: "\(body.readableBytes)")
+        }
+        context.write(self.wrapOutboundOut(.head(head)), promise: promise)
+        if let body { context.write(self.wrapOutboundOut(.body(.byteBuffer(body))), promise: nil) }
     }
 
     // MARK: Clients that go
@@ -158,6 +214,35 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         self.presence.end()
         self.deadline?.cancel()
         context.fireChannelInactive()
+    }
+}
+
+/// The header fields of a request that concern its connection.
+private struct ConnectionFields {
+    let hasValidHost: Bool
+    private(set) var closesConnection: Bool
+    private(set) var expectsContinue = false
+
+    init(_ head: HTTPRequestHead) {
+        let isOld = head.version == .http1_0
+        var hostCount = 0
+        self.closesConnection = isOld
+        for (name, value) in head.headers {
+            if Self.equal(name.utf8, "host") {
+                hostCount += 1
+            } else if Self.equal(name.utf8, "expect") {
+                self.expectsContinue = !isOld && Self.equal(value.utf8, "100-continue")
+            } else if Self.equal(name.utf8, "connection"), !Self.equal(value.utf8, "keep-alive") {
+                let options = value.utf8.split { ", \t".utf8.contains($0) }
+                if options.contains(where: { Self.equal($0, "close") }) { self.closesConnection = true }
+            }
+        }
+        self.hasValidHost = hostCount == 1 || isOld && hostCount == 0
+    }
+
+    /// Compares without case and without an allocation, because every request passes here.
+    private static func equal(_ text: some Collection<UInt8>, _ lowercase: String) -> Bool {
+        text.count == lowercase.utf8.count && text.elementsEqual(lowercase.utf8) { $0 | 0x20 == $1 }
     }
 }
 
