@@ -22,19 +22,9 @@ import Testing
         return access
     }
 
-    @Test func `a file of tokens has comments, empty lines and names`() throws {
-        let text = "# people, of the third floor\r\n\n  \(Self.token)  \r\nfedcba9876543210 # alice\n"
-
-        let tokens = try AccessTokens(Array(text.utf8), in: "tokens")
-
-        #expect(tokens.name(of: Self.token) == "line 3")
-        #expect(tokens.name(of: "fedcba9876543210") == "alice")
-        #expect(tokens.name(of: "# people, of the third floor") == nil)
-    }
-
     @Test(arguments: ["", "# only a comment, which is long\n", "short\n"])
     func `a file without tokens, or with one that is short, is refused`(text: String) {
-        #expect(throws: ControlAccessError.self) { try AccessTokens(Array(text.utf8), in: "tokens") }
+        #expect(throws: ControlAccessError.self) { try Self.access(text) }
     }
 
     @Test func `a token is taken whatever the case of its scheme, and who has none is told what to bring`() async throws

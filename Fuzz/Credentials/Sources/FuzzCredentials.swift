@@ -9,7 +9,7 @@ public func fuzzCredentials(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CIn
     guard let bytes = unsafe bytes, count > 0 else { return 0 }
     let input = unsafe Array(UnsafeBufferPointer(start: bytes + 1, count: count - 1))
     let text = String(decoding: input, as: UTF8.self)
-    switch unsafe bytes[0] % 5 {
+    switch unsafe bytes[0] % 6 {
     case 0: readCertificate(input)
     case 1: readRequest(input)
     case 2:
@@ -18,7 +18,8 @@ public func fuzzCredentials(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CIn
     case 3:
         guard let tokens = JoinTokens(text: text) else { return 0 }
         precondition(JoinTokens(text: tokens.text) == tokens, "tokens are read as they were written")
-    default: _ = PrivateKey(encoded: input)
+    case 4: _ = PrivateKey(encoded: input)
+    default: precondition(TokenList(input).count <= input.count / 16, "a token has 16 bytes")
     }
     return 0
 }

@@ -1,3 +1,4 @@
+import Credentials
 import HTTPTypes
 import Hummingbird
 import NIOCore
@@ -61,6 +62,9 @@ struct OriginMiddleware: RouterMiddleware {
 struct AccessMiddleware: RouterMiddleware {
     let tokens: AccessTokens
 
+    /// Returns the name of the program that a job runs, or nil if there is no such job.
+    let programOfJob: @Sendable (UInt64) async throws -> String?
+
     private static let open = ["/healthz", "/readyz"] + DashboardRoutes.paths
     private static let scheme = "bearer "
 
@@ -71,7 +75,7 @@ struct AccessMiddleware: RouterMiddleware {
     ) async throws -> Response {
         if Self.open.contains(request.uri.path) { return try await next(request, context) }
         let authorization = request.headers[.authorization]
-        guard let name = authorization.flatMap({ self.name(of: $0) }) else {
+        guard let grant = authorization.flatMap({ self.grant(of: $0) }) else {
             // Source: RFC 6750 §3.
             let isMissing = authorization.flatMap { Self.token(in: $0) } == nil
             let challenge = #"Bearer realm="weir""# + (isMissing ? "" : #", error="invalid_token""#)
@@ -82,18 +86,60 @@ struct AccessMiddleware: RouterMiddleware {
                 headers: [.wwwAuthenticate: challenge]
             )
         }
-        context.caller.token = name
+        context.caller.grant = grant
+        // Without a route the answer is 404.
+        if let route = context.endpointPath {
+            try await self.authorize(request, context, RoutePermission(request.method, route: route), for: grant)
+        }
         return try await next(request, context)
     }
 
-    /// What the token in the header is called; nil where the node knows none like it.
-    func name(of authorization: String) -> String? {
-        Self.token(in: authorization).flatMap { self.tokens.name(of: $0) }
+    private func authorize(
+        _ request: Request,
+        _ context: ControlContext,
+        _ permission: RoutePermission,
+        for grant: TokenGrant
+    ) async throws {
+        // The spaces without an owner hold the parameters of programs, which may be passwords.
+        let readsInternals = request.uri.queryParameters[values: "space"].contains { !$0.contains(":") }
+        let role = readsInternals ? .admin : permission.role
+        guard grant.role.includes(role) else {
+            throw Problem.insufficientScope(
+                "can't \(request.method) \(request.uri.path): it needs a token with the role \(role.rawValue), and this "
+                    + "token has the role \(grant.role.rawValue)"
+            )
+        }
+        guard let program = grant.program else { return }
+        switch permission.scope {
+        case .any: break
+        case .cluster:
+            throw Problem.insufficientScope(
+                "can't \(request.method) \(request.uri.path): this token is limited to the jobs and actors of \(program)"
+            )
+        case .program:
+            for named in request.uri.queryParameters[values: "program"] { try context.checkAccess(to: named) }
+        case .job:
+            let id = try JobRoutes.id(context)
+            guard let owner = try await self.programOfJob(id) else { throw JobRoutes.absence(of: id) }
+            try context.checkAccess(to: owner[...])
+        }
+    }
+
+    /// Returns the rights of the token in the header, or nil if the token is unknown.
+    func grant(of authorization: String) -> TokenGrant? {
+        Self.token(in: authorization).flatMap { self.tokens.grant(of: $0) }
     }
 
     /// The name of the scheme may be written in any case (RFC 9110 §11.1).
     private static func token(in authorization: String) -> String? {
         guard authorization.prefix(self.scheme.count).lowercased() == self.scheme else { return nil }
         return String(authorization.dropFirst(self.scheme.count).drop { $0 == " " })
+    }
+}
+
+extension Problem {
+    /// The token is valid but lacks a right (RFC 6750 §3.1).
+    static func insufficientScope(_ detail: String) -> Problem {
+        Problem(.forbidden, detail, headers: [.wwwAuthenticate: #"Bearer realm="weir", error="insufficient_scope""#])
     }
 }

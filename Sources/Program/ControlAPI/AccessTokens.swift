@@ -1,64 +1,67 @@
 import APIClient
 import Credentials
+import NIOPosix
 import Platform
+import Synchronization
 
-/// The tokens that a file lets in, each with what the file calls it.
+/// The tokens that a node accepts, which follow the changes of their file.
 ///
-/// One stands on each line, perhaps with ` # NAME` behind it. Lines that are empty or begin with `#` say nothing.
-struct AccessTokens: Sendable {
-    /// Digests are compared, so that the time it takes says nothing of a token.
-    private let names: [Digest: String]
+/// Isolation: any thread.
+final class AccessTokens: Sendable {
+    private let path: String
+    private let firstContents: [UInt8]
+    private let list: Mutex<TokenList>
 
-    private static let fileBytesLimit = 1 << 20
-    private static let tokenBytesMinimum = 16
-    private static let blanks = Array(" \t\r".utf8)
+    private static let pollInterval = Duration.milliseconds(500)
 
+    /// - Throws: The file cannot be read, has an invalid line, or has no token.
     init(reading path: String) throws(ControlAccessError) {
-        let bytes: [UInt8]?
+        let refusal = { ControlAccessError(reason: "can't take tokens from '\(path)': \($0 as String)") }
+        switch Self.read(path) {
+        case .failure(let reason): throw refusal(reason)
+        case .contents(let bytes):
+            let list = TokenList(bytes)
+            if let error = list.errors.first { throw refusal(error) }
+            guard list.count > 0 else { throw refusal("it has none; put one on each line") }
+            (self.path, self.firstContents) = (path, bytes)
+            self.list = Mutex(list)
+        }
+    }
+
+    var warnings: [String] { self.list.withLock { $0.warnings }.map { "\(self.path), \($0)" } }
+
+    /// Returns nil for an unknown token.
+    func grant(of token: String) -> TokenGrant? { self.list.withLock { $0 }[token] }
+
+    /// Reloads the file whenever it changes, until the task is cancelled.
+    ///
+    /// It compares contents, which also notices a replaced symbolic link and a change that keeps the modification time.
+    func follow(log: @Sendable (String) -> Void) async {
+        var reload = TokenReload(contents: self.firstContents)
+        while (try? await Task.sleep(for: Self.pollInterval)) != nil,
+            let reading = try? await NIOThreadPool.singleton.runIfActive({ Self.read(self.path) })
+        {
+            switch reload.step(reading) {
+            case nil: continue
+            case .failure(let reason):
+                log("warning: cannot reload the tokens in '\(self.path)', so the previous ones stay valid: \(reason)")
+            case .contents(let bytes):
+                // The valid lines take effect, so that a typo elsewhere cannot keep a revoked token alive.
+                let list = TokenList(bytes)
+                self.list.withLock { $0 = list }
+                for error in list.errors { log("warning: \(self.path), \(error); the line is ignored") }
+                for warning in self.warnings { log("warning: \(warning)") }
+                log("reloaded \(list.count) \(list.count == 1 ? "token" : "tokens") from '\(self.path)'")
+            }
+        }
+    }
+
+    private static func read(_ path: String) -> TokenReload.Reading {
         do {
-            bytes = try WholeFile.read(path, byteLimit: Self.fileBytesLimit)
+            return try WholeFile.read(path, byteLimit: TokenList.fileBytesLimit).map { .contents($0) }
+                ?? .failure("there is no such file")
         } catch {
-            throw ControlAccessError(reason: "\(error)")
+            return .failure("\(error)")
         }
-        guard let bytes else {
-            throw ControlAccessError(reason: "can't take tokens from '\(path)': there is no such file")
-        }
-        try self.init(bytes, in: path)
     }
-
-    /// `bytes` are those of the file at `path`.
-    init(_ bytes: [UInt8], in path: String) throws(ControlAccessError) {
-        var names: [Digest: String] = [:]
-        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        for (index, line) in lines.enumerated() {
-            let line = Self.trimmed(line)
-            guard let first = line.first, first != UInt8(ascii: "#") else { continue }
-            let end = line.indices.dropFirst().first { index in
-                line[index] == UInt8(ascii: "#") && Self.blanks.contains(line[index - 1])
-            }
-            let token = Self.trimmed(line[..<(end ?? line.endIndex)])
-            guard token.count >= Self.tokenBytesMinimum else {
-                throw ControlAccessError(
-                    reason:
-                        "can't take tokens from '\(path)': that on line \(index + 1) has \(token.count) bytes, and needs "
-                        + "\(Self.tokenBytesMinimum); make one with 'openssl rand -hex 16'"
-                )
-            }
-            let name = end.map { Self.trimmed(line[$0...].dropFirst()) } ?? []
-            names[Digest(of: Array(token))] = name.isEmpty ? "line \(index + 1)" : String(decoding: name, as: UTF8.self)
-        }
-        guard !names.isEmpty else {
-            throw ControlAccessError(reason: "can't take tokens from '\(path)': it has none; put one on each line")
-        }
-        self.names = names
-    }
-
-    private static func trimmed(_ bytes: ArraySlice<UInt8>) -> ArraySlice<UInt8> {
-        var bytes = bytes.drop { self.blanks.contains($0) }
-        while let last = bytes.last, self.blanks.contains(last) { bytes.removeLast() }
-        return bytes
-    }
-
-    /// What the file calls a token; nil for one that it doesn't have.
-    func name(of token: String) -> String? { self.names[Digest(of: Array(token.utf8))] }
 }

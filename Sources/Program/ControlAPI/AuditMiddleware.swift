@@ -1,3 +1,4 @@
+import Credentials
 import HTTPTypes
 import Hummingbird
 import Platform
@@ -34,7 +35,7 @@ struct AuditMiddleware: RouterMiddleware {
     }
 
     private static func text(_ request: Request, _ context: ControlContext) -> String {
-        let token = context.caller.token.map { " with the token '\(AuditLog.plain($0))'" } ?? ""
+        let token = context.caller.grant.map { " with the token '\(AuditLog.plain($0.name))'" } ?? ""
         let target = AuditLog.plain(request.head.path ?? "")
         return "\(AuditLog.plain(request.method.rawValue)) \(target) from \(context.address)\(token)"
     }

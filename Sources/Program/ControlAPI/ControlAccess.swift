@@ -31,7 +31,7 @@ package struct ControlAccess: Sendable {
     package var warnings: [String] {
         [self.certificate?.key, self.tokensPath].compactMap(\.self).filter { Self.isOpen($0) }.map { path in
             "everybody on this machine can read the secrets in '\(path)': take that from others, with chmod o= '\(path)'"
-        }
+        } + (self.tokens?.warnings ?? [])
     }
 
     private static func isOpen(_ path: String) -> Bool {

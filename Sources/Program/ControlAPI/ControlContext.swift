@@ -1,15 +1,16 @@
+import Credentials
 import Hummingbird
 import NIOCore
 import Synchronization
 
 /// Who sent a request, as far as the node has found out.
 final class Caller: Sendable {
-    private let name = Mutex<String?>(nil)
+    private let known = Mutex<TokenGrant?>(nil)
 
-    /// What the file of tokens calls the one that came with the request.
-    var token: String? {
-        get { self.name.withLock { $0 } }
-        set { self.name.withLock { $0 = newValue } }
+    /// The rights of the request's token; nil if the node has no tokens.
+    var grant: TokenGrant? {
+        get { self.known.withLock { $0 } }
+        set { self.known.withLock { $0 = newValue } }
     }
 }
 
@@ -26,6 +27,19 @@ struct ControlContext: RequestContext {
 
     /// From where it came: of a proxy, where one is before the node.
     var address: String { self.channel.remoteAddress?.ipAddress ?? "somewhere" }
+
+    /// The program that the token is limited to, or else the one in the query.
+    func program(namedIn request: Request) -> String? {
+        self.caller.grant?.program ?? request.uri.queryParameters.get("program")
+    }
+
+    func hasAccess(to program: Substring) -> Bool { self.caller.grant?.program.map { $0 == program } ?? true }
+
+    /// - Throws: The token is limited to another program.
+    func checkAccess(to program: Substring) throws(Problem) {
+        guard !self.hasAccess(to: program), let own = self.caller.grant?.program else { return }
+        throw .insufficientScope("this token is limited to the program \(own), and the request is for another program")
+    }
 
     /// Whether whoever sent it still listens; in a test without a connection, always.
     func presence() async -> ClientPresence {

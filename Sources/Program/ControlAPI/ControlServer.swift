@@ -4,6 +4,8 @@ package import EventualService
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
+internal import JobManagement
+import JobsCore
 import Logging
 import NIOCore
 package import ProgramRuntime
@@ -70,7 +72,10 @@ package struct ControlServer: Sendable {
         let hosts = [self.address.host] + self.access.hosts
         let origins = OriginMiddleware(hosts: hosts, isOpen: self.access.tokens == nil)
         router.add(middleware: origins)
-        let access = self.access.tokens.map { AccessMiddleware(tokens: $0) }
+        let jobs = JobsClient(self.node)
+        let access = self.access.tokens.map { tokens in
+            AccessMiddleware(tokens: tokens) { try await jobs.job($0).map { String($0.program.programName) } }
+        }
         if let access { router.add(middleware: access) }
         let maps = KnownMaps()
         KeyValueRoutes(node: self.node, maps: maps).add(to: router)
@@ -107,6 +112,7 @@ package struct ControlServer: Sendable {
             logger: Logger(label: "weir") { _ in SwiftLogNoOpLogHandler() }
         )
         do {
+            async let _ = self.access.tokens?.follow(log: self.access.log)
             try await application.run()
         } catch {
             // Where it was closed, its end is what was asked for.

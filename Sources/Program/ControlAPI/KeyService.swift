@@ -1,5 +1,6 @@
 import ClusterCore
 import ClusterService
+import Credentials
 import DataCore
 import DataService
 import HTTPTypes
@@ -22,9 +23,9 @@ struct KeyService: Sendable {
     let access: AccessMiddleware?
 
     /// Whether the middlewares would let a request through that no page sent.
-    fileprivate func admits(host: String?, authorization: String?) -> Bool {
+    fileprivate func admits(host: String?, authorization: String?, isChange: Bool) -> Bool {
         guard let access else { return host.map { self.origins.isOwn($0) } ?? false }
-        return authorization.flatMap { access.name(of: $0) } != nil
+        return authorization.flatMap { access.grant(of: $0) }?.allowsSharedData(isChange ? .write : .read) ?? false
     }
 }
 
@@ -83,12 +84,17 @@ struct PlainKeyRequest {
     /// or whatever is refused.
     init?(_ head: HTTPRequestHead, of service: KeyService) {
         guard head.version == .http1_1, head.method == .PUT || head.method == .GET,
-            let target = Self.target(of: head.uri, service.maps),
-            !head.uri.utf8.contains(where: { $0 == UInt8(ascii: "?") || $0 == UInt8(ascii: "#") }),
-            Self.isPlain(head.headers, of: service)
+            Self.isPlain(path: head.uri), let target = Self.target(of: head.uri, service.maps),
+            Self.isPlain(head, of: service)
         else { return nil }
         self.target = target
         self.isChange = head.method == .PUT
+    }
+
+    /// The router ignores trailing slashes when it chooses a route, and converts bytes outside ASCII.
+    private static func isPlain(path: String) -> Bool {
+        path.utf8.last != UInt8(ascii: "/")
+            && !path.utf8.contains { $0 == UInt8(ascii: "?") || $0 == UInt8(ascii: "#") || $0 >= 0x80 }
     }
 
     private static func target(of path: String, _ maps: KnownMaps) -> Target? {
@@ -111,10 +117,10 @@ struct PlainKeyRequest {
         }
     }
 
-    private static func isPlain(_ headers: HTTPHeaders, of service: KeyService) -> Bool {
+    private static func isPlain(_ head: HTTPRequestHead, of service: KeyService) -> Bool {
         var host: String?
         var authorization: String?
-        for (name, value) in headers {
+        for (name, value) in head.headers {
             switch name.lowercased() {
             case "host" where host == nil: host = value
             case "authorization" where authorization == nil: authorization = value
@@ -125,7 +131,7 @@ struct PlainKeyRequest {
             default: return false
             }
         }
-        return service.admits(host: host, authorization: authorization)
+        return service.admits(host: host, authorization: authorization, isChange: head.method == .PUT)
     }
 
     /// What the group is asked; `value` is the body.

@@ -60,20 +60,23 @@ struct JobRoutes {
         router.post("/v1/jobs") { request, context in
             try await self.recorder.traced(request, "POST /v1/jobs") { try await self.submit(request, context, $0) }
         }
-        router.post("/v1/eval") { request, _ in
-            try await self.recorder.traced(request, "POST /v1/eval") { try await self.evaluate(request, $0) }
+        router.post("/v1/eval") { request, context in
+            try await self.recorder.traced(request, "POST /v1/eval") { try await self.evaluate(request, context, $0) }
         }
-        router.get("/v1/jobs") { _, _ in
-            let jobs = try await self.jobs.all()
+        router.get("/v1/jobs") { _, context in
+            let jobs = try await self.jobs.all().filter { context.hasAccess(to: $0.program.programName) }
+            let startups = await self.jobs.startups(of: jobs)
             // Of many jobs that takes a while, in which others want their answers.
             return try await NIOThreadPool.singleton.runIfActive {
-                Self.response("[" + (try jobs.map { try Self.text($0) }).joined(separator: ",") + "]")
+                Self.response(
+                    "[" + (try jobs.map { try Self.text($0, starting: startups[$0.id]) }).joined(separator: ",") + "]"
+                )
             }
         }
         router.get("/v1/jobs/:id") { request, context in
             let job = try await self.job(try Self.id(context), waiting: Self.wait(request))
             let progress = !job.state.isTerminal ? await self.jobs.progress(of: job) : nil
-            return Self.response(try Self.text(job, progress))
+            return Self.response(try Self.text(job, progress, starting: progress?.startup))
         }
         router.post("/v1/jobs/:id/rescale") { request, context in
             try await self.recorder.traced(request, "POST /v1/jobs/:id/rescale") {
@@ -117,7 +120,9 @@ struct JobRoutes {
 
     private func submit(_ request: Request, _ context: ControlContext, _ span: OpenSpan) async throws -> Response {
         let client = await context.presence()
-        var candidate = try await self.candidate(in: request) { try await self.reviews.evaluate($0, for: client) }
+        var candidate = try await self.candidate(in: request, context) {
+            try await self.reviews.evaluate($0, for: client)
+        }
         let nodes = await self.node.workerNodes.with(candidate.program.labels).map(\.id)
         let locality = await FileSurvey(self.node).locality(of: candidate.review, among: nodes)
         candidate.deployment = try await self.deployment(of: candidate.program, candidate.review)
@@ -129,8 +134,8 @@ struct JobRoutes {
     }
 
     /// Submits a program for its values, and waits for them; 202 where it takes longer.
-    private func evaluate(_ request: Request, _ span: OpenSpan) async throws -> Response {
-        var candidate = try await self.candidate(in: request) { try await self.reviews.check($0) }
+    private func evaluate(_ request: Request, _ context: ControlContext, _ span: OpenSpan) async throws -> Response {
+        var candidate = try await self.candidate(in: request, context) { try await self.reviews.check($0) }
         candidate.program.showsValues = true
         guard candidate.program.isAcceptable else {
             throw Problem(.contentTooLarge, "can't take as many args: leave some out")
@@ -143,6 +148,7 @@ struct JobRoutes {
     /// The program that a request has, checked.
     private func candidate(
         in request: Request,
+        _ context: ControlContext,
         _ review: (JobSubmission) async throws -> ProgramReview
     ) async throws -> Candidate {
         let bytes = try await request.wholeBody(upTo: Self.bodyBytesLimit)
@@ -152,7 +158,7 @@ struct JobRoutes {
         guard let body = decoded else {
             throw Problem(.badRequest, #"can't read the body: it must be an object like {"source": "…", "args": {}}"#)
         }
-        let key = try KeyValueRoutes.idempotencyKey(request, body: [])
+        let key = try RequestIdentity.submissionKey(of: request, path: context.endpointPath ?? request.uri.path)
         var program = JobSubmission(
             name: body.name ?? "program.fl",
             source: Array(body.source.utf8),
@@ -178,8 +184,9 @@ struct JobRoutes {
         if let from = body.from, from.hasPrefix("/") {
             program.savepoint = try Self.savepoint(at: from)
         } else if let from = body.from {
-            try await self.follow(from, with: &program)
+            try await self.follow(from, with: &program, context)
         }
+        try context.checkAccess(to: program.programName)
         guard program.isAcceptable else {
             throw Problem(
                 .contentTooLarge,
@@ -196,11 +203,12 @@ struct JobRoutes {
     }
 
     /// Lets a program go on from a job: with the checkpoint of its streams, or with its actors.
-    private func follow(_ name: String, with program: inout JobSubmission) async throws {
+    private func follow(_ name: String, with program: inout JobSubmission, _ context: ControlContext) async throws {
         guard let number = JobName.number(of: name) else {
             throw Problem(.badRequest, "can't go on from '\(name)': name a job, like job-12, or an absolute path")
         }
         let job = try await self.job(number)
+        try context.checkAccess(to: job.program.programName)
         program.takeParameters(of: job.program)
         let review = try await self.reviews.check(job.program)
         // Actors are known by it, whatever the new file is called.
@@ -316,10 +324,12 @@ struct JobRoutes {
 
     /// The job; where there is time to wait, when it has ended or time is up.
     func job(_ id: UInt64, waiting milliseconds: Int64 = 0) async throws -> JobCatalog.Job {
-        guard let job = try await self.jobs.job(id, waiting: milliseconds) else {
-            throw Problem(.notFound, "can't find \(JobName.text(of: id)): weir jobs lists those that are known")
-        }
+        guard let job = try await self.jobs.job(id, waiting: milliseconds) else { throw Self.absence(of: id) }
         return job
+    }
+
+    static func absence(of id: UInt64) -> Problem {
+        Problem(.notFound, "can't find \(JobName.text(of: id)): weir jobs lists those that are known")
     }
 
     // MARK: Requests and responses
@@ -347,11 +357,13 @@ struct JobRoutes {
     static func text(
         _ job: JobCatalog.Job,
         _ progress: JobProgressReport? = nil,
+        starting: JobStartup? = nil,
         remarks: [String] = []
     ) throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
         var document = JobDocument(job, progress)
+        document.starting = starting
         document.remarks = remarks.isEmpty ? nil : remarks
         let text = String(decoding: try encoder.encode(document), as: UTF8.self)
         return job.detail.isEmpty ? text : text.dropLast() + ",\"result\":\(job.detail)}"

@@ -1,0 +1,42 @@
+import Credentials
+import HTTPTypes
+
+/// What a token needs to use a route.
+///
+/// A route that is not listed needs an unlimited admin token. See `docs/decisions/0105-tokens-have-roles.md`.
+struct RoutePermission: Equatable {
+    /// How a route treats a token that is limited to a program.
+    enum Scope: Equatable {
+        /// The route reads or changes what all programs share, so the token is refused.
+        case cluster
+        /// The route reveals nothing about programs.
+        case any
+        /// The job in the path must run the program.
+        case job
+        /// The handler restricts the request to the program.
+        case program
+    }
+
+    let role: TokenGrant.Role
+    let scope: Scope
+
+    /// `route` is the pattern that the router has matched, so the spelling of the request's path does not matter.
+    init(_ method: HTTPRequest.Method, route: String) {
+        let isRead = method == .get || method == .head
+        let parts = route.split(separator: "/").drop { $0 == "v1" }
+        (self.role, self.scope) =
+            switch parts.first {
+            case "maps", "queues", "raft", "transactions": (isRead ? .read : .write, .cluster)
+            case "actors", "dead-letters": (isRead ? .read : .write, .program)
+            case "jobs", "eval": (isRead ? .read : .admin, parts.count > 1 ? .job : .program)
+            case "nodes", "load", "openapi.json": isRead ? (.read, .any) : (.admin, .cluster)
+            case "data", "snapshot", "services", "traces", "metrics": (isRead ? .read : .admin, .cluster)
+            default: (.admin, .cluster)
+            }
+    }
+}
+
+extension TokenGrant {
+    /// Whether it has a role for the data that all programs share.
+    func allowsSharedData(_ role: Role) -> Bool { self.program == nil && self.role.includes(role) }
+}
