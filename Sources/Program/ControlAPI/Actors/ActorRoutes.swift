@@ -25,20 +25,22 @@ struct ActorRoutes {
     let types = KnownActorTypes()
 
     func add(to router: Router<ControlContext>) {
-        router.get("/v1/actors") { request, _ in
-            guard let type = request.uri.queryParameters.get("type") else { return try await self.survey(request) }
-            return try await self.list(request, type: type)
+        router.get("/v1/actors") { request, context in
+            guard let type = request.uri.queryParameters.get("type") else {
+                return try await self.survey(request, context)
+            }
+            return try await self.list(request, context, type: type)
         }
-        router.get("/v1/actors/:type") { request, _ in try await self.get(request) }
-        router.get("/v1/actors/:type/**") { request, _ in try await self.get(request) }
+        router.get("/v1/actors/:type") { request, context in try await self.get(request, context) }
+        router.get("/v1/actors/:type/**") { request, context in try await self.get(request, context) }
         router.post("/v1/actors/:type") { request, context in try await self.send(request, context) }
         router.post("/v1/actors/:type/**") { request, context in try await self.send(request, context) }
     }
 
     // MARK: Reading
 
-    private func survey(_ request: Request) async throws -> Response {
-        let program = request.uri.queryParameters.get("program")
+    private func survey(_ request: Request, _ context: ControlContext) async throws -> Response {
+        let program = context.program(namedIn: request)
         let store = try await self.data.copy()
         let transients = await self.data.survey(TransientSurvey.Question(program: program))
         // Of a million actors that takes a while, in which others want their answers.
@@ -46,8 +48,8 @@ struct ActorRoutes {
         return MapRoutes.response(survey.json)
     }
 
-    private func list(_ request: Request, type: String) async throws -> Response {
-        let program = try await self.data.program(of: request, type: type)
+    private func list(_ request: Request, _ context: ControlContext, type: String) async throws -> Response {
+        let program = try await self.data.program(of: request, context, type: type)
         let after = try RequestPath.after(of: request)
         guard let prefix = ActorAddress(program: program, type: type).dataKey?.key else { throw MapRoutes.longName }
         let transients = await self.data.survey(
@@ -108,8 +110,8 @@ struct ActorRoutes {
         ])
     }
 
-    private func get(_ request: Request) async throws -> Response {
-        let (address, key) = try await self.address(in: request)
+    private func get(_ request: Request, _ context: ControlContext) async throws -> Response {
+        let (address, key) = try await self.address(in: request, context)
         let row = try await self.data.row(key)
         let mailbox = try await self.data.extent(of: key)
         let deadLetters = try await self.data.deadLetters(of: address.program) { $0 == address }
@@ -123,8 +125,8 @@ struct ActorRoutes {
         guard row != nil || member != nil || mailbox.count > 0 || !deadLetters.isEmpty else {
             throw Problem(
                 .notFound,
-                "can't find the actor \(address.type) of \(address.program): it has neither a state nor messages; "
-                    + "one of many needs its key"
+                "can't find the actor \(address.type) of \(address.program): it has neither a state nor messages"
+                    + (address.key == nil ? "; add /KEY to the path unless it is a singleton" : "")
             )
         }
         let record = row.flatMap { try? ActorRecord($0.value) }
@@ -174,32 +176,40 @@ struct ActorRoutes {
     }
 
     private func send(_ request: Request, _ context: ControlContext, _ envelope: Envelope) async throws -> Response {
-        let (address, key) = try await self.address(in: request)
+        let (address, key) = try await self.address(in: request, context)
         try await self.types.check(address, in: self.data)
         let body = try await request.wholeBody(upTo: DataStore.valueBytesLimit)
-        let remembered = try RememberedRequest(request, body: body)
         let wait = try RequestPath.wait(of: request)
         let delay = try RequestPath.span("delay", of: request) ?? 0
-        var random = SystemRandomNumberGenerator()
-        let question = wait.map { _ in
-            ActorQuestion(
-                client: Self.client,
-                number: remembered?.number ?? Int64.random(in: 0 ... .max, using: &random)
-            )
-        }
+        let remembered = try await RememberedRequest(
+            request,
+            "actor",
+            key,
+            body: .value(body),
+            span: delay,
+            in: self.data
+        )
+        let number = wait.map { _ in remembered?.questionNumber ?? Int64.random(in: 0 ... .max) }
         let content = try ValueDocument.read(body, "the message") { value, arena in
-            try LetterText.content(of: value, to: address, asking: question, in: &arena)
+            try LetterText.content(of: value, to: address, asking: number.map(Self.question), in: &arena)
         }
-        let ticket = question.map { self.data.watch.begin($0.answerKey) }
-        defer { ticket.map { self.data.watch.end($0) } }
         let letter = Letter.message(content, envelope).encoded
         let transaction = DataTransaction(operations: [.append(key, letter, milliseconds: delay)])
-        guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
-            throw Problem.otherVersions
-        }
-        guard let question, let ticket, let wait else {
+        let note = number.map(String.init) ?? Self.noQuestion
+        // A retry gets the note of the first request, and so waits for the reply to that message.
+        guard
+            case .done(let version, _, let first) = try await self.data.commit(
+                transaction,
+                for: remembered,
+                answer: note
+            )
+        else { throw Problem.otherVersions }
+        guard let wait, first != Self.noQuestion, let asked = Int64(first) ?? remembered?.legacyNumber else {
             return MapRoutes.response("{\"version\":\(version)}", status: .accepted)
         }
+        let question = Self.question(asked)
+        let ticket = self.data.watch.begin(question.answerKey)
+        defer { self.data.watch.end(ticket) }
         let answer = try await self.answer(to: question, ticket, milliseconds: wait, await context.presence())
         guard let answer else {
             throw Problem(
@@ -217,8 +227,11 @@ struct ActorRoutes {
         }
     }
 
-    /// Whoever asks over HTTP.
-    private static let client: Int64 = -1
+    /// The note of a message that has no reply address; that of a question is its number.
+    private static let noQuestion = "-"
+
+    /// All HTTP requests share one client number.
+    private static func question(_ number: Int64) -> ActorQuestion { ActorQuestion(client: -1, number: number) }
 
     /// Nil where none came in time, or nobody wants it any more.
     private func answer(
@@ -239,9 +252,9 @@ struct ActorRoutes {
 
     // MARK: Parts of a request
 
-    private func address(in request: Request) async throws -> (ActorAddress, DataKey) {
+    private func address(in request: Request, _ context: ControlContext) async throws -> (ActorAddress, DataKey) {
         let path = try RequestPath(request)
-        let program = try await self.data.program(of: request, type: path.name)
+        let program = try await self.data.program(of: request, context, type: path.name)
         let address = ActorAddress(program: program, type: path.name, key: try path.key(of: request))
         guard let key = address.dataKey else { throw MapRoutes.longName }
         return (address, key)

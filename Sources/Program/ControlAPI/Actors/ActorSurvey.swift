@@ -74,20 +74,42 @@ struct ActorSurvey: Sendable {
         !self.outlines(in: store).values.joined().allSatisfy(\.isDurable)
     }
 
-    /// The programs that have actors; if there are several, those that define a type or have actors of it.
-    static func programs(with type: String?, in store: DataStore) -> [String] {
+    /// The programs that define actors or have their states, and those of them that have actors of `type`.
+    ///
+    /// Mailboxes are ignored, because any client can create one for a misspelt program.
+    static func programs(with type: String?, in store: DataStore) -> ActorPrograms {
         let outlines = self.outlines(in: store)
-        let all = Set(store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) } + outlines.keys).sorted()
-        guard all.count > 1, let type else { return all }
-        let own = all.filter { program in
-            guard let prefix = ActorAddress(program: program, type: type).dataKey?.key else { return false }
-            let space = ActorAddress.space(of: program)
-            return outlines[program]?.contains { $0.name == type } == true
-                || !store.keys(in: space, prefix: Array(prefix)).isEmpty
-                || store.queueSizes(in: space).contains { $0.queue.key.starts(with: prefix) }
+        let hasStates = { (program: String, prefix: [UInt8]) in
+            !store.keys(in: ActorAddress.space(of: program), prefix: prefix).isEmpty
         }
-        return own.isEmpty ? all : own
+        let restored = store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) }
+            .filter { outlines[$0] == nil && hasStates($0, []) }
+        let all = (restored + outlines.keys).sorted()
+        guard let type else { return ActorPrograms(all: all, matching: all) }
+        let matching = all.filter { program in
+            guard let prefix = ActorAddress(program: program, type: type).dataKey?.key else { return false }
+            return outlines[program]?.contains { $0.name == type } == true || hasStates(program, Array(prefix))
+        }
+        return ActorPrograms(all: all, matching: matching)
     }
+
+    /// The programs with messages for actors of a type, including programs that have not been submitted yet.
+    static func programs(withMessagesFor type: String, in store: DataStore) -> [String] {
+        store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) }.sorted().filter { program in
+            guard let key = ActorAddress(program: program, type: type).dataKey else { return false }
+            return store.queueSizes(in: key.space).contains { $0.queue.key.starts(with: key.key) }
+        }
+    }
+}
+
+/// The programs that a request without `program=` may mean.
+struct ActorPrograms {
+    let all: [String]
+
+    /// Those that have the requested type.
+    var matching: [String]
+
+    var candidates: [String] { self.matching.isEmpty ? self.all : self.matching }
 }
 
 extension ActorSurvey.Mailbox {

@@ -24,12 +24,12 @@ struct DeadLetterRoutes {
     private static let sentBytes = 1 << 20
 
     func add(to router: Router<ControlContext>) {
-        router.get("/v1/dead-letters") { request, _ in try await self.list(request) }
-        router.post("/v1/dead-letters") { request, _ in try await self.sendAgain(request) }
+        router.get("/v1/dead-letters") { request, context in try await self.list(request, context) }
+        router.post("/v1/dead-letters") { request, context in try await self.sendAgain(request, context) }
     }
 
-    private func list(_ request: Request) async throws -> Response {
-        let letters = try await self.letters(of: request)
+    private func list(_ request: Request, _ context: ControlContext) async throws -> Response {
+        let letters = try await self.letters(of: request, context)
         let shown = letters.prefix(Self.shownLetters).map { _, letter in
             JSONValue([
                 "type": .string(letter.actor.type),
@@ -42,9 +42,9 @@ struct DeadLetterRoutes {
         return MapRoutes.response(document.text)
     }
 
-    private func sendAgain(_ request: Request) async throws -> Response {
+    private func sendAgain(_ request: Request, _ context: ControlContext) async throws -> Response {
         var sentCount = 0
-        var left = try await self.letters(of: request)
+        var left = try await self.letters(of: request, context)
         while !left.isEmpty {
             var transaction = DataTransaction(operations: [])
             var byteCount = 0
@@ -63,12 +63,16 @@ struct DeadLetterRoutes {
         return try .json(RedeliveryDocument(sent: sentCount))
     }
 
-    private func letters(of request: Request) async throws -> [(DataTransaction.Read, DeadLetter)] {
+    private func letters(
+        of request: Request,
+        _ context: ControlContext
+    ) async throws -> [(DataTransaction.Read, DeadLetter)] {
         let type = request.uri.queryParameters.get("type")
         let key = try request.uri.queryParameters.get("key").map {
             try ValueDocument.read(Array($0.utf8), "the key") { value, _ in try ValueDocument.encodedKey(value) }
         }
-        return try await self.data.deadLetters(of: try await self.data.program(of: request, type: type)) { actor in
+        let program = try await self.data.program(of: request, context, type: type)
+        return try await self.data.deadLetters(of: program) { actor in
             type.map { $0 == actor.type } ?? true && key.map { $0 == actor.key } ?? true
         }
     }
@@ -93,37 +97,41 @@ extension DataAccess {
         }
     }
 
-    /// The program that a request names, or the only one that has actors, or else the only one with those of this type.
-    func program(of request: Request, type: String?) async throws -> String {
-        if let name = request.uri.queryParameters.get("program") { return name }
-        var programs: [String]
+    /// The program that a request names or its token is limited to, or else the only one with actors of this type.
+    func program(of request: Request, _ context: ControlContext, type: String?) async throws -> String {
+        if let name = context.program(namedIn: request) { return name }
+        var programs: ActorPrograms
         if let store = await self.known {
             programs = ActorSurvey.programs(with: type, in: store)
-            // This node's copy may be behind.
-            if programs.count != 1 { programs = ActorSurvey.programs(with: type, in: try await self.copy()) }
+            // This node's copy may lack a program that was just registered.
+            if programs.matching.count != 1 {
+                let current = try await self.copy()
+                programs = ActorSurvey.programs(with: type, in: current)
+                // Waiting messages can be inspected, but they never decide where another message is sent.
+                if let type, programs.matching.isEmpty, request.method != .post {
+                    programs.matching = ActorSurvey.programs(withMessagesFor: type, in: current)
+                }
+            }
         } else {
             programs = try await self.runningPrograms(with: type)
         }
-        guard programs.count == 1 else {
-            let names = programs.isEmpty ? "none has actors yet" : "there are \(programs.joined(separator: ", "))"
+        let candidates = programs.candidates
+        guard candidates.count == 1 else {
+            let names = candidates.isEmpty ? "none has actors yet" : "there are \(candidates.joined(separator: ", "))"
             throw Problem(.badRequest, "can't know which program is meant: add program=NAME; \(names)")
         }
-        return programs[0]
+        return candidates[0]
     }
 
     /// The same for a node without a copy of the data, as far as jobs run the programs.
-    private func runningPrograms(with type: String?) async throws -> [String] {
+    private func runningPrograms(with type: String?) async throws -> ActorPrograms {
         let rows = try await self.rows(of: ActorProgram.space, prefix: [], after: nil).elements
-        let all = rows.map { String(decoding: $0.key.key, as: UTF8.self) }.sorted()
-        guard all.count > 1, let type else { return all }
-        var own: [String] = []
-        for program in all {
-            guard let key = ActorAddress(program: program, type: type).dataKey else { continue }
-            let page = try await self.rows(of: key.space, prefix: Array(key.key), after: nil)
-            let row = rows.first { $0.key == ActorProgram.key(of: program) }?.row
-            let outline = row.flatMap { try? ActorProgram($0.value) }?.outlines.first { $0.name == type }
-            if !page.elements.isEmpty || outline?.isDurable == false { own.append(program) }
+        let matching = rows.filter { _, row in
+            type == nil || (try? ActorProgram(row.value))?.outlines.contains { $0.name == type } == true
         }
-        return own.isEmpty ? all : own
+        return ActorPrograms(
+            all: rows.map { String(decoding: $0.key.key, as: UTF8.self) }.sorted(),
+            matching: matching.map { String(decoding: $0.key.key, as: UTF8.self) }.sorted()
+        )
     }
 }

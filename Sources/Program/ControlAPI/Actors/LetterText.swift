@@ -14,6 +14,9 @@ enum LetterText {
         asking question: ActorQuestion?,
         in arena: inout Arena
     ) throws -> [UInt8] {
+        guard question == nil || !message.has(.list) || message.count > 0 else {
+            throw Problem(.badRequest, #"can't send an empty message: it needs a name, as in ["add", 5]"#)
+        }
         guard let target = address.value(in: &arena), let message = self.named(message, in: &arena) else {
             throw Problem(.contentTooLarge, "can't send the message: it is too large")
         }
