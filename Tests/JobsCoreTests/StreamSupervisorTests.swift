@@ -172,17 +172,6 @@ import Testing
         #expect(Self.orders(effects).isEmpty == isNew)
     }
 
-    @Test func `people learn how often its worker was lost, and why the last time`() throws {
-        var supervisor = try Self.running()
-        #expect(supervisor.losses == nil)
-
-        _ = supervisor.step(.tick(now: 1_000))
-        _ = supervisor.step(.workerEnded(life: 1, how: "was ended by signal 9", isNodeLost: false))
-        _ = supervisor.step(.tick(now: 13_000))
-
-        #expect(supervisor.losses == "begun again once, 12 s ago as its worker was ended by signal 9")
-    }
-
     @Test func `each restart says why, with what the program said`() throws {
         var supervisor = try Self.running()
 

@@ -170,8 +170,6 @@ package struct StreamSupervisor: Sendable {
     private var heardAt: Int64 = 0
     private var hasConnected = false
     private var stoppingSince: Int64?
-    private var lossCount = 0
-    private var lastLoss: (at: Int64, reason: String)?
 
     /// Whether the program never ran before: what it fails with then, it fails with again.
     private let isNew: Bool
@@ -198,14 +196,6 @@ package struct StreamSupervisor: Sendable {
             self.lacking.isEmpty ? "waits for a node" : "waits for a node with its labels"
         case .pausing: self.missing.map { Self.text(ofMissing: $0) } ?? "starts again soon"
         case .ended: "has ended"
-        }
-    }
-
-    /// How often its worker was lost, and why the last time, for people; nil where it never was.
-    package var losses: String? {
-        self.lastLoss.map { loss in
-            let count = self.lossCount == 1 ? "once" : "\(self.lossCount) times"
-            return "begun again \(count), \((self.now - loss.at) / 1_000) s ago as \(loss.reason)"
         }
     }
 
@@ -429,8 +419,6 @@ package struct StreamSupervisor: Sendable {
 
     private mutating func lose(_ reason: String, _ detail: String? = nil, isNodeLost: Bool) -> [Effect] {
         self.publications = [:]
-        self.lossCount += 1
-        self.lastLoss = (self.now, reason)
         return self.pause(isFruitless: !isNodeLost, because: reason, detail)
     }
 
