@@ -22,6 +22,7 @@ import Testing
                     (/ 1 0))
                     ^^^^^^^
                 help: it was evaluating the record at in/a.txt, offset 17
+                help: :on-error 'skip leaves such records out
 
                 """
         )

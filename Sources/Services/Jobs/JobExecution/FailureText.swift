@@ -58,7 +58,8 @@ package struct FailureText {
             error.code.message(evaluating: place.isGroup ? "one key" : "one record"),
             help: place.isGroup
                 ? "it was working on \(place.resource)\(self.misfit(among: place, error))"
-                : "it was evaluating the record at \(Self.text(of: place, line))\(record)",
+                : "it was evaluating the record at \(Self.text(of: place, line))\(record)"
+                    + (error.code.isProgramFault ? "" : "\nhelp: :on-error 'skip leaves such records out"),
             at: error.range
         )
         return DiagnosticRenderer(source: self.source).text(diagnostic)
