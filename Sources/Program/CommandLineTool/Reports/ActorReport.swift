@@ -50,7 +50,10 @@ enum ActorReport {
         }
         for letter in self.elements(of: members["deadLetters"]) {
             let letter = self.members(of: letter)
-            rows.append(["not taken", "\(self.json(letter["message"])): \(letter["reason"]?.text.string ?? "")"])
+            let text = "\(self.json(letter["message"])): \(letter["reason"]?.text.string ?? "")"
+            rows += text.split(separator: "\n").enumerated().map {
+                [$0.offset == 0 ? "not taken" : "", String($0.element)]
+            }
         }
         return TextTable.text(rows)
     }

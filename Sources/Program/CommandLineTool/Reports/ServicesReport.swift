@@ -49,7 +49,7 @@ struct ServicesReport {
         }
         let problems = (service == nil ? self : self.restricted(to: Set(instances.map(\.job)))).problems
         let parts =
-            tables.map { TextTable.text($0.map { $0.map(PlainText.line) }) }
+            tables.map { TextTable.text($0) }
             + (problems.isEmpty ? [] : [problems.map { $0 + "\n" }.joined()])
         return parts.joined(separator: "\n")
     }

@@ -1,6 +1,8 @@
 /// Rows in columns that are as wide as they must be.
 enum TextTable {
+    /// Control characters in cells are escaped, so that a name cannot forge a row.
     static func text(_ rows: [[String]]) -> String {
+        let rows = rows.map { $0.map(PlainText.line) }
         let columnCount = rows.map(\.count).max() ?? 0
         let widths = (0..<columnCount).map { column in
             rows.map { $0.indices.contains(column) ? $0[column].count : 0 }.max() ?? 0
