@@ -23,19 +23,20 @@ import Testing
         {"reason": "node 1 was lost", "node": 1, "count": 1, "firstAt": 0, "lastAt": \(now - 60_000), "isFailure": false}]}
         """
 
-    @Test func `a job that begins again and again says why, how often and since when`() throws {
+    @Test func `a job that restarts shows one count and the reasons`() throws {
         let text = JobDocumentReport(job: try Self.job(7, "running", Self.restarts), now: Self.now).text
 
         #expect(
             text.lines == [
                 .init(text: "job-7  clicks.fl  running  (starts again soon)"),
+                .init(text: "  6 restarts"),
                 .init(
-                    text: "  begun again 5 times since 2023-11-14T22:14:40Z, the last time 2 s ago on node 2: "
+                    text: "    5 of them, most recently 2 s ago on node 2: "
                         + "its program failed: can't decode the record at poison/0, offset 100",
                     isProblem: true
                 ),
-                .init(text: "    help: skip it", isProblem: true),
-                .init(text: "  begun again once, 1 min 0 s ago on node 1: node 1 was lost"),
+                .init(text: "      help: skip it", isProblem: true),
+                .init(text: "    1 min 0 s ago on node 1: node 1 was lost"),
             ]
         )
     }
@@ -48,7 +49,7 @@ import Testing
         #expect(lines.first?.text == "1 older one is left out: --last 3 shows all")
         #expect(lines.dropFirst(2).first?.text.hasPrefix("job-2  running") == true)
         #expect(lines.suffix(2).map(\.isProblem) == [true, true])
-        #expect(lines.last?.text.contains("offset 100 help: skip it") == true)
+        #expect(lines.last?.text == "    help: skip it")
     }
 
     @Test func `jobs are chosen by state, as text and as JSON`() throws {

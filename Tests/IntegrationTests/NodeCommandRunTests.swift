@@ -57,7 +57,7 @@ import Testing
         // The reason comes through the log, a moment after the run.
         try node.wait(until: "the job has begun again, and says why") {
             text = (try? self.ask(http, "job", job).results) ?? ""
-            return text.contains("begun again") && text.contains("offset 21")
+            return text.contains(" restart") && text.contains("offset 21")
         }
         let list = try self.ask(http, "jobs", "--state", "failing").results
         let why = try self.ask(http, "why", job).results

@@ -50,6 +50,9 @@ package struct JobDocument: Codable, Sendable {
     /// Whether somebody has cancelled it, and it hasn't ended yet.
     package let isStopping: Bool?
 
+    /// Set while the job has not registered its actors, or a stream has not reached its source.
+    package var starting: JobStartup?
+
     /// The job that it is replacing, until its own streams run or it has ended.
     package let replacing: String?
 
@@ -62,6 +65,8 @@ package struct JobDocument: Codable, Sendable {
     package private(set) var result: ProgramResult?
 
     package var hasEnded: Bool { self.state != .submitted && self.state != .running }
+
+    package var isStarting: Bool { self.state == .running && self.starting != nil }
 
     /// Whether the job is restarting repeatedly.
     package var isFailing: Bool { self.restarts?.isFailing ?? false }

@@ -8,7 +8,7 @@ struct JobCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "job",
         abstract: "Show what became of a job.",
-        discussion: "Of one that was begun again it says how often, since when and why: the last 8 reasons."
+        discussion: "If the job has restarted, it shows the number of restarts and the last 8 reasons."
     )
 
     @Argument(help: "The job, as weir jobs lists it.", completion: JobCompletion.kind)

@@ -22,6 +22,9 @@ struct SubmitCommand: ToolCommand {
               weir submit count.fl --wait
               weir submit count.fl -D in='/data/*.txt' --server 10.0.0.5:8401
 
+            If the program has streams, actors or services, the command waits until they have \
+            started, and fails if the cluster refuses them. After 30 s it prints a note and succeeds.
+
             Streams go on when a node is lost: from their newest checkpoint, which several nodes \
             have. One that was cancelled goes on, also as another program, with --from:
 
@@ -79,7 +82,7 @@ struct SubmitCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Give it up when it was begun again so often in a row without anything new. (default: 7, batch jobs 10)",
+            "Fail the job after this many consecutive restarts without progress. (default: 7, batch jobs 10)",
             valueName: "n"
         )
     )
@@ -176,13 +179,21 @@ struct SubmitCommand: ToolCommand {
             for remark in job.remarks ?? [] { console.note("warning: \(remark)") }
             guard self.wait else {
                 if !self.options.json { console.write(job.id) }
-                guard let old = job.replacing else { return .done }
                 console.flush()
-                return HandoverWait(id: job.id, predecessor: old, options: self.options, console: console).run()
+                return self.waitForStart(of: job, file.program, console)
             }
             console.note("\(job.id) is submitted; Ctrl-C ends the waiting, not the job")
             return JobWait(id: job.id, options: self.options, console: console).run(hasAnswered: true)
         }
+    }
+
+    private func waitForStart(of job: JobDocument, _ program: Program, _ console: Console) -> CommandStatus {
+        if let old = job.replacing {
+            return HandoverWait(id: job.id, predecessor: old, options: self.options, console: console).run()
+        }
+        // A batch job has nothing to deploy, and may be queued for a long time.
+        guard program.definesActors || !program.streamNames.isEmpty else { return .done }
+        return DeploymentWait(id: job.id, options: self.options, console: console).run()
     }
 }
 

@@ -67,9 +67,9 @@ struct JobWait {
     private func show(_ job: JobDocument, _ way: inout ShownWay, at now: Duration) {
         let report = job.report
         // Whoever waits learns at once that something goes wrong.
-        if let restarts = job.restarts, restarts.count > way.restartCount, let reason = report.newestRestart {
+        if let restarts = job.restarts, restarts.count > way.restartCount {
             way.restartCount = restarts.count
-            self.console.note("\(self.id) was \(reason)")
+            self.console.note("\(self.id) \(report.newestRestart.joined(separator: "\n"))")
         }
         guard !self.console.showsBars else {
             return self.console.draw([String(report.headline.prefix(max(1, self.console.columnCount - 1)))])

@@ -10,7 +10,7 @@ struct JobsCommand: ToolCommand {
         commandName: "jobs",
         abstract: "List the jobs of a cluster, the newest last.",
         discussion: """
-            A job that begins again and again says why, in red on a terminal.
+            A job that is starting, or that restarts repeatedly, is listed with the reason.
 
               weir jobs --state running
               weir jobs --state failing --json

@@ -1,6 +1,7 @@
 import APIClient
 import CoreTypes
 import JobExecution
+import JobManagement
 import JobsCore
 import ProgramRuntime
 
@@ -12,6 +13,7 @@ struct JobDocumentReport {
     /// Everything about the job.
     var text: MarkedText {
         var text = MarkedText(self.headline)
+        if let reason = self.startupReason { text.add("  \(reason)") }
         text.add(self.restarts)
         if let workers = self.job.workers {
             let nodes = Set(workers).sorted().map(String.init)
@@ -32,41 +34,62 @@ struct JobDocumentReport {
 
     /// Its id, program and state, and how far it is.
     var headline: String {
-        var text = "\(self.job.id)  \(PlainText.line(self.job.program))  \(self.job.state)"
-        if self.job.runs > 1 { text += "  (run \(self.job.runs) times)" }
+        var text = "\(self.job.id)  \(PlainText.line(self.job.program))  \(self.state)"
         if let progress = self.job.progress { text += "  (\(PlainText.line(progress.situation)))" }
         return text
     }
 
+    /// A job that restarts repeatedly is shown as running, although each restart passes through its startup.
+    var state: String { self.startupReason == nil ? self.job.state.rawValue : "starting" }
+
+    var startupReason: String? {
+        self.job.isStarting && !self.job.isFailing ? self.job.starting.map { PlainText.line($0.reason) } : nil
+    }
+
     // MARK: Restarts
 
-    /// Why it was begun again, the newest reason first; marked as a problem where it fails at present.
+    /// The number of restarts and their reasons, newest first; a current failure is marked as a problem.
     var restarts: MarkedText {
-        var text = MarkedText()
-        for (place, reason) in (self.job.restarts?.reasons ?? []).enumerated() {
+        guard let restarts = self.job.restarts else { return MarkedText() }
+        var text = MarkedText("  \(restarts.count) \(restarts.count == 1 ? "restart" : "restarts")")
+        for (place, reason) in restarts.reasons.enumerated() {
+            let isShare = reason.count > 1 && reason.count < restarts.count
+            let share = isShare ? "\(reason.count) of them, most recently " : reason.count > 1 ? "most recently " : ""
+            let lines = "\(share)\(self.occasion(of: reason)): \(reason.reason)".split(separator: "\n")
             let isProblem = reason.isFailure && self.job.isFailing && place == 0
-            text.add("  " + self.text(of: reason).replacingLineEnds(by: "\n    "), isProblem: isProblem)
+            text.add("    " + lines.joined(separator: "\n      "), isProblem: isProblem)
         }
         return text
     }
 
-    /// The newest reason on one line; nil where it was never begun again.
-    var newestRestart: String? {
-        self.job.restarts?.reasons.first.map { reason in
-            let text = PlainText.line(self.text(of: reason).replacingLineEnds(by: " "))
-            return text.count <= Self.lineLimit ? text : "\(text.prefix(Self.lineLimit - 1))…"
+    /// The newest restart without its source excerpt, with one part of the reason on each line; empty if there was none.
+    var newestRestart: [String] {
+        guard let reason = self.job.restarts?.reasons.first else { return [] }
+        let lines = reason.reason.split(separator: "\n").map(String.init)
+        let isMarker = { (index: Int) in
+            lines.indices.contains(index) && lines[index].contains("^")
+                && lines[index].allSatisfy { $0 == "^" || $0.isWhitespace }
+        }
+        let kept = lines.indices.filter { !isMarker($0) && !isMarker($0 + 1) }.prefix(Self.linesLimit)
+        return ["restarted \(self.occasion(of: reason)):"]
+            + kept.flatMap { Self.wrapped(PlainText.line(lines[$0])) }.map { "  \($0)" }
+    }
+
+    /// Lists omit further lines of a reason, and wrap the others.
+    private static let linesLimit = 4
+    private static let lineWidth = 116
+
+    private static func wrapped(_ text: String) -> [String] {
+        text.split(separator: " ").reduce(into: []) { (lines: inout [String], word) in
+            guard let last = lines.last, last.count + word.count < Self.lineWidth else {
+                return lines.append(String(word))
+            }
+            lines[lines.count - 1] += " \(word)"
         }
     }
 
-    /// Longer reasons are cut in lists.
-    private static let lineLimit = 500
-
-    private func text(of reason: JobDocument.Restarts.Reason) -> String {
-        let age = Quantity.estimate(.milliseconds(max(0, self.now - reason.lastAt)))
-        guard reason.count > 1 else { return "begun again once, \(age) ago on node \(reason.node): \(reason.reason)" }
-        let start = Timestamp.text(reason.firstAt / 1_000 * 1_000)
-        return "begun again \(reason.count) times since \(start), the last time \(age) ago "
-            + "on node \(reason.node): \(reason.reason)"
+    private func occasion(of reason: JobDocument.Restarts.Reason) -> String {
+        "\(Quantity.estimate(.milliseconds(max(0, self.now - reason.lastAt)))) ago on node \(reason.node)"
     }
 
     // MARK: Jobs and streams
@@ -86,12 +109,6 @@ struct JobDocumentReport {
         let results = Quantity.exact(status.outputRecords ?? 0)
         let rate = status.inputPerSecond.map { ", \(Quantity.exact($0)) records/s" } ?? ""
         return "\(PlainText.line(status.job)): \(status.state), \(records) records in, \(results) out\(rate)"
-    }
-}
-
-extension String {
-    fileprivate func replacingLineEnds(by separator: String) -> String {
-        self.split(separator: "\n").joined(separator: separator)
     }
 }
 

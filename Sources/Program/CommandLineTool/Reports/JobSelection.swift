@@ -6,8 +6,8 @@ import ProgramRuntime
 
 /// Some of the jobs of a cluster, and how they are listed.
 struct JobSelection {
-    /// What `--state` takes: the states of jobs, and those that run and begin again and again.
-    static let states = ["submitted", "running", "finished", "failed", "cancelled", "failing"]
+    /// What `--state` takes: the states of jobs, and two kinds of running jobs.
+    static let states = ["submitted", "running", "finished", "failed", "cancelled", "failing", "starting"]
     static var stateList: String { self.states.joined(separator: ", ") }
 
     /// Any where it is empty.
@@ -21,6 +21,7 @@ struct JobSelection {
     private func matches(_ job: JobDocument) -> Bool {
         self.states.isEmpty || self.states.contains(job.state.rawValue)
             || (job.isFailing && self.states.contains("failing"))
+            || (job.isStarting && !job.isFailing && self.states.contains("starting"))
     }
 
     /// The places of those that are shown, in the order of the jobs.
@@ -37,17 +38,18 @@ struct JobSelection {
         return String(decoding: try JSONSerialization.data(withJSONObject: shown, options: options), as: UTF8.self)
     }
 
-    /// A line for each; below one that begins again and again, why.
+    /// A line for each job, followed by the reason if it is starting or failing.
     func table(of jobs: [JobDocument], now: Int64) -> MarkedText {
         let (places, matching) = self.places(in: jobs)
         guard !places.isEmpty else {
             return MarkedText(jobs.isEmpty ? "no jobs" : "no jobs that are \(self.states.joined(separator: " or "))")
         }
         let shown = places.map { jobs[$0] }
-        let head = ["JOB", "STATE", "RUNS", "SUBMITTED", "TOOK", "PROGRAM"]
+        let head = ["JOB", "STATE", "RESTARTS", "SUBMITTED", "TOOK", "PROGRAM"]
         let rows = shown.map { job in
             [
-                job.id, job.isFailing ? "\(job.state), failing" : job.state.rawValue, String(job.runs),
+                job.id, job.isFailing ? "\(job.state), failing" : JobDocumentReport(job: job, now: now).state,
+                String(job.restarts?.count ?? 0),
                 job.submittedAt.map { Timestamp.text($0 / 1_000 * 1_000) } ?? "",
                 job.duration(at: now).map { Quantity.estimate(.milliseconds($0)) } ?? "",
                 PlainText.line(job.program),
@@ -62,8 +64,9 @@ struct JobSelection {
         text.add(lines[0])
         for (job, line) in zip(shown, lines.dropFirst()) {
             text.add(line, isProblem: job.isFailing)
-            guard job.isFailing, let reason = JobDocumentReport(job: job, now: now).newestRestart else { continue }
-            text.add("  \(reason)", isProblem: true)
+            let report = JobDocumentReport(job: job, now: now)
+            if let reason = report.startupReason { text.add("  \(reason)") }
+            for line in job.isFailing ? report.newestRestart : [] { text.add("  \(line)", isProblem: true) }
         }
         return text
     }

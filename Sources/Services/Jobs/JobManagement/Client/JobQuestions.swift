@@ -34,8 +34,11 @@ struct JobQuestions: Sendable {
                 self.keeper.keepOnly(jobs, through: newest)
                 give(.done)
             case .progress(let job):
-                let waiting = managed.waiting[job].map { JobProgressReport(situation: $0, streams: []) }
+                let waiting = managed.waiting[job].map {
+                    JobProgressReport(situation: $0, streams: [], startup: JobStartup($0))
+                }
                 give((managed.runs[job]?.progress ?? waiting).map { .progress($0) } ?? .notManaged)
+            case .startups: give(Self.json(managed.runs.compactMapValues { $0.progress?.startup }))
             case .log(let job): give(.bytes(self.workers.logs.text(of: job)))
             case .runs: give(.jobs(managed.runs.keys.sorted()))
             case .history(let job): give(Self.json(self.histories.series(of: job)))

@@ -98,6 +98,22 @@ extension JobsClient {
         return nil
     }
 
+    /// Returns the jobs that are starting, as far as their managers answer in time; each manager gets one request.
+    package func startups(of jobs: [JobCatalog.Job]) async -> [UInt64: JobStartup] {
+        let running = jobs.filter { $0.state == .running }
+        let managers = Set(running.compactMap(\.manager)).intersection(await self.node.members.map(\.id))
+        guard !managers.isEmpty else { return [:] }
+        let question = NodeQuestion.startups.bytes
+        let answers = await self.node.ask(
+            question,
+            of: managers.sorted(),
+            .jobs,
+            milliseconds: Self.questionMilliseconds
+        )
+        let known = answers.compactMapValues { Self.value($0, as: [UInt64: JobStartup].self) }
+        return running.reduce(into: [:]) { found, job in found[job.id] = job.manager.flatMap { known[$0]?[job.id] } }
+    }
+
     // MARK: Figures
 
     private static func value<Value: Decodable>(_ answer: [UInt8]?, as type: Value.Type) -> Value? {

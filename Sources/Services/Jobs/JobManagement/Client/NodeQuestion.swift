@@ -47,6 +47,8 @@ enum NodeQuestion: Hashable {
     case history(job: UInt64)
     /// What it has to do, and has room for.
     case load
+    /// Which of the jobs that it manages are starting, and why.
+    case startups
 
     /// More would be in the way of others on the same connection.
     static let bytesLimit = 1 << 20
@@ -54,7 +56,7 @@ enum NodeQuestion: Hashable {
     private enum Tag: UInt8 {
         case list = 1
         case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
-            hasDirectory, history, load
+            hasDirectory, history, load, startups
     }
 
     var bytes: [UInt8] {
@@ -95,6 +97,7 @@ enum NodeQuestion: Hashable {
             writer.write(Tag.history.rawValue)
             writer.write(job)
         case .load: writer.write(Tag.load.rawValue)
+        case .startups: writer.write(Tag.startups.rawValue)
         case .slots: writer.write(Tag.slots.rawValue)
         case .runs: writer.write(Tag.runs.rawValue)
         case .files(let order, let start):
@@ -146,6 +149,7 @@ enum NodeQuestion: Hashable {
         case .log: self = .log(job: try reader.read())
         case .history: self = .history(job: try reader.read())
         case .load: self = .load
+        case .startups: self = .startups
         case .slots: self = .slots
         case .runs: self = .runs
         case .files:
@@ -222,7 +226,8 @@ enum NodeReply: Hashable {
         case .progress(let report):
             writer.write(Tag.progress.rawValue)
             writer.write(report.situation)
-            writer.write(report.streams + report.batches.map(\.text)) { text, writer in writer.write(text) }
+            let texts = report.streams + report.batches.map(\.text) + (report.startup.map { [$0.text] } ?? [])
+            writer.write(texts) { text, writer in writer.write(text) }
         case .jobs(let jobs):
             writer.write(Tag.jobs.rawValue)
             writer.write(jobs) { job, writer in writer.write(job) }
@@ -265,8 +270,11 @@ enum NodeReply: Hashable {
             let situation = try reader.readText()
             let texts = try reader.readArray { reader throws(MessageError) in try reader.readText() }
             let batches = texts.compactMap { BatchStatus(parsing: $0) }
-            let streams = texts.filter { BatchStatus(parsing: $0) == nil }
-            self = .progress(JobProgressReport(situation: situation, streams: streams, batches: batches))
+            let streams = texts.filter { BatchStatus(parsing: $0) == nil && JobStartup(parsing: $0) == nil }
+            let startup = texts.lazy.compactMap { JobStartup(parsing: $0) }.first
+            self = .progress(
+                JobProgressReport(situation: situation, streams: streams, batches: batches, startup: startup)
+            )
         case .jobs:
             self = .jobs(try reader.readArray { reader throws(MessageError) in try reader.read(UInt64.self) })
         case .splits:
@@ -298,6 +306,9 @@ package struct JobProgressReport: Hashable, Sendable {
     package let streams: [String]
 
     package var batches: [BatchStatus] = []
+
+    /// Nil once the job has started.
+    package var startup: JobStartup?
 }
 
 extension StreamSupervisor.CopyOrder {

@@ -55,7 +55,8 @@ final class MixedProgramRun: ManagedRun {
         return JobProgressReport(
             situation: parts.joined(separator: "; "),
             streams: streams.streams,
-            batches: self.topLevel.progress?.batches ?? []
+            batches: self.topLevel.progress?.batches ?? [],
+            startup: self.topLevel.startup ?? streams.startup
         )
     }
 

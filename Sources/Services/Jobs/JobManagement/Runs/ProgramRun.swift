@@ -57,6 +57,12 @@ final class ProgramRun: ManagedRun {
 
         /// Why it is about to try again.
         var problem: String?
+
+        /// Whether the top level registers actors or services.
+        var registersActors = false
+
+        /// When it was first seen that they were registered.
+        var registeredAt: Duration?
     }
 
     private let job: JobCatalog.Job
@@ -108,13 +114,37 @@ final class ProgramRun: ManagedRun {
     func abandon() { self.finish(.abandoned) }
 
     var progress: JobProgressReport? {
-        if let want = self.inputSites.want { return JobProgressReport(situation: want, streams: []) }
-        return self.state.withLock { $0.report }.map { report in
-            let want = self.workers.want(of: self.job.id).map { "; a worker waits for \($0)" } ?? ""
-            let problem = self.state.withLock { $0.problem }.map { "tries again and again: \($0)" }
-            let situation = problem ?? (report.situation + want)
-            return JobProgressReport(situation: situation, streams: [], batches: report.batches)
+        let startup = self.startup
+        guard self.inputSites.want == nil, let report = self.state.withLock({ $0.report }) else {
+            return startup.map {
+                JobProgressReport(situation: self.inputSites.want ?? $0.reason, streams: [], startup: $0)
+            }
         }
+        let want = self.workers.want(of: self.job.id).map { "; a worker waits for \($0)" } ?? ""
+        let problem = self.state.withLock { $0.problem }.map { "tries again and again: \($0)" }
+        let situation = problem ?? (report.situation + want)
+        return JobProgressReport(situation: situation, streams: [], batches: report.batches, startup: startup)
+    }
+
+    /// Nil once the program has started, and after the run has ended.
+    var startup: JobStartup? {
+        if let want = self.inputSites.want { return JobStartup(want) }
+        let (report, isOver, registersActors) = self.state.withLock { ($0.report, $0.isOver, $0.registersActors) }
+        guard let report else { return isOver ? nil : JobStartup("prepares its program") }
+        guard registersActors, !self.hasStarted(report) else { return nil }
+        return JobStartup(
+            report.isDeployed ? "evaluates its top level" : "has not registered its actors and services yet"
+        )
+    }
+
+    /// Whether the top level has been evaluated, or has kept running for ``trialTimeout`` after it registered its actors.
+    private func hasStarted(_ report: ProgramReport) -> Bool {
+        let (now, isDeployed) = (self.clock.now, report.isDeployed)
+        let registeredAt = self.state.withLock { state in
+            state.registeredAt = isDeployed ? state.registeredAt ?? now : nil
+            return state.registeredAt
+        }
+        return report.isEvaluated || registeredAt.map { now - $0 > Self.trialTimeout } == true
     }
 
     /// What the top level does apart from its jobs, as phrases.
@@ -170,11 +200,8 @@ final class ProgramRun: ManagedRun {
     /// Ends the predecessor when this program has started; if it fails before, the catalog resumes the predecessor.
     private func confirmWhenStarted(_ epoch: UInt64) {
         let pause = Wakeup()
-        var deployedAt: Duration?
         while self.state.withLock({ $0.end == nil && !$0.isOver }) {
-            let report = self.state.withLock { $0.report }
-            deployedAt = report?.isDeployed == true ? deployedAt ?? self.clock.now : nil
-            if report?.isEvaluated == true || deployedAt.map({ self.clock.now - $0 > Self.trialTimeout }) == true {
+            if let report = self.state.withLock({ $0.report }), self.hasStarted(report) {
                 _ = self.command(.confirm(self.job.id, epoch: epoch))
                 return
             }
@@ -195,6 +222,7 @@ final class ProgramRun: ManagedRun {
         guard let program = self.runner.check(source) else {
             return end(.failed, "the program doesn't check on this node: run the same weir everywhere")
         }
+        self.state.withLock { $0.registersActors = program.definesActors && self.job.program.job.isEmpty }
         self.waitForInput()
         var attempt: ProgramAttempt
         do {

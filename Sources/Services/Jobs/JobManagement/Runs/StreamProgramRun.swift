@@ -16,10 +16,12 @@ final class StreamProgramRun: ManagedRun {
         var inputs: [StreamSupervisor.Input] = []
         var isAbandoned = false
         var epoch: UInt64?
-        var situation = "is being begun"
-        var losses: String?
+        var situation = "is starting"
         var workerCount: Int?
         var streams: [String] = []
+
+        /// Whether the current worker has reported a stream.
+        var hasReportedStreams = false
 
         /// Checkpoints to be proposed again.
         var refused: [StreamCheckpoint] = []
@@ -91,10 +93,15 @@ final class StreamProgramRun: ManagedRun {
     }
 
     var progress: JobProgressReport? {
-        self.state.withLock { state in
-            let losses = state.losses.map { "; \($0)" } ?? ""
-            return JobProgressReport(situation: state.situation + losses, streams: state.streams)
+        let (situation, streams, hasReported) = self.state.withLock {
+            ($0.situation, $0.streams, $0.hasReportedStreams)
         }
+        let isExpectingStreams = !hasReported && self.delegated?.expectedNames?.isEmpty != true
+        let startup =
+            isExpectingStreams
+            ? JobStartup("no stream runs yet: the job \(situation)")
+            : JobStartup(streams: streams.compactMap { StreamStatus(parsing: $0) })
+        return JobProgressReport(situation: situation, streams: streams, startup: startup)
     }
 
     private func leave(_ input: StreamSupervisor.Input) {
@@ -188,10 +195,7 @@ final class StreamProgramRun: ManagedRun {
                 life.aliveAt = now
                 life.listener?.send(.alive)
             }
-            self.state.withLock { state in
-                state.situation = life.supervisor.situation
-                state.losses = life.supervisor.losses
-            }
+            self.state.withLock { $0.situation = life.supervisor.situation }
             if !life.isOver { self.wakeup.wait(milliseconds: Self.tickMilliseconds) }
         }
         if let ending = life.ending { end(ending) }
@@ -329,7 +333,7 @@ final class StreamProgramRun: ManagedRun {
         life.listener?.close()
         // What is known is the last worker's.
         self.state.withLock { state in
-            (state.streams, state.unreadReport) = ([], nil)
+            (state.streams, state.unreadReport, state.hasReportedStreams) = ([], nil, false)
             state.home = node
         }
         (life.workerNumber, life.sent) = (number, nil)
@@ -390,7 +394,11 @@ final class StreamProgramRun: ManagedRun {
         case .published(let stream, let number, let digest):
             let checkpoint = StreamCheckpoint(job: self.id, stream: stream, number: number, digest: digest)
             self.leave(.published(checkpoint, life: life))
-        case .progress(let streams): self.state.withLock { ($0.streams, $0.unreadReport) = (streams, streams) }
+        case .progress(let streams):
+            self.state.withLock { state in
+                (state.streams, state.unreadReport) = (streams, streams)
+                if !streams.isEmpty { state.hasReportedStreams = true }
+            }
         case .streamEnded(let number, let detail): self.delegated?.end(number, with: ProgramResult(json: detail))
         case .ended(let state, let detail):
             self.leave(.programEnded(life: life, JobCatalog.Job.State(state), detail: detail))

@@ -1,0 +1,75 @@
+import APIClient
+import Environment
+import JobManagement
+import Platform
+
+/// Waits until a job has passed its deployment checks and has registered its actors and services.
+struct DeploymentWait {
+    let id: String
+    let options: ServerOptions
+    let console: Console
+
+    private static let timeoutSeconds: Int64 = 30
+
+    /// How long a deployed job may wait for an outside system, which may still refuse it, before the command returns.
+    private static let outsideTimeout = Duration.seconds(2)
+
+    /// The pause between two requests doubles within this range.
+    private static let pollMilliseconds: ClosedRange<Int64> = 10...160
+
+    func run() -> CommandStatus {
+        let (clock, wakeup) = (SystemMonotonicClock(), Wakeup())
+        let end = clock.now + .seconds(Self.timeoutSeconds)
+        var pause = Self.pollMilliseconds.lowerBound
+        var reason = "no node has started it"
+        var deployedAt: Duration?
+        while clock.now < end {
+            do {
+                let seconds = max(1, Int64((end - clock.now) / .seconds(1)))
+                let (job, _) = try self.options.answer(
+                    .get,
+                    "/v1/jobs/\(self.id)",
+                    seconds: seconds,
+                    as: JobDocument.self
+                )
+                if let status = self.conclude(job) { return status }
+                reason = job.starting?.reason ?? reason
+                deployedAt = job.starting?.isDeployed == true ? deployedAt ?? clock.now : nil
+                if let deployedAt, clock.now - deployedAt >= Self.outsideTimeout {
+                    self.note("is still starting", reason)
+                    return .done
+                }
+            } catch {
+                guard error.isPassing else {
+                    self.console.note("error: \(self.id) was submitted, but its state is unknown: \(error.message)")
+                    return error.status
+                }
+                reason = error.message
+            }
+            wakeup.wait(milliseconds: pause)
+            pause = min(2 * pause, Self.pollMilliseconds.upperBound)
+        }
+        self.note("has not started after \(Self.timeoutSeconds) s", reason)
+        return .done
+    }
+
+    /// Returns nil while the outcome is open.
+    private func conclude(_ job: JobDocument) -> CommandStatus? {
+        if job.hasEnded {
+            guard job.state != .finished else { return .done }
+            self.console.note(
+                "error: \(self.id) \(job.state == .failed ? "failed" : "was cancelled") while it was starting"
+            )
+            self.console.note(job.text)
+            return .failed
+        }
+        // Only the node that manages the job knows whether it has started.
+        return job.state == .running && job.progress != nil && job.starting == nil ? .done : nil
+    }
+
+    private func note(_ state: String, _ reason: String) {
+        self.console.note(
+            "note: \(self.id) \(state): \(PlainText.line(reason)); 'weir job \(self.id)' shows its progress"
+        )
+    }
+}

@@ -1,0 +1,49 @@
+internal import FoundationEssentials
+internal import JobsCore
+
+/// Why a job that has been given to a node does not process data yet.
+package struct JobStartup: Codable, Hashable, Sendable {
+    package let reason: String
+
+    /// Whether its actors and services are registered, and it only waits for a system outside the cluster.
+    package let isDeployed: Bool
+
+    /// Further characters of a reason are dropped, so that the reasons of all jobs fit into one message.
+    private static let reasonLimit = 240
+
+    init(_ reason: String, isDeployed: Bool = false) {
+        let scalars = reason.unicodeScalars
+        self.reason = scalars.count > Self.reasonLimit ? String(scalars.prefix(Self.reasonLimit - 1)) + "…" : reason
+        self.isDeployed = isDeployed
+    }
+
+    /// Returns nil if all of these streams have reached their sources.
+    init?(streams: [StreamStatus]) {
+        let starting = streams.filter(\.isStarting)
+        guard let first = starting.first(where: { $0.warning != nil }) ?? starting.first else { return nil }
+        let reason = "\(first.job): \(first.warning ?? "it has not reached its source")"
+        self.init(reason, isDeployed: starting.allSatisfy { $0.warning != nil && $0.state == "created" })
+    }
+
+    // MARK: Text
+
+    /// In a progress report the text stands among the statuses of streams, where earlier releases ignore it.
+    private static let prefix = "weir-job-startup "
+
+    var text: String { Self.prefix + String(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self) }
+
+    init?(parsing text: String) {
+        guard text.hasPrefix(Self.prefix),
+            let startup = try? JSONDecoder().decode(Self.self, from: Data(text.utf8.dropFirst(Self.prefix.utf8.count)))
+        else { return nil }
+        self = startup
+    }
+}
+
+extension StreamStatus {
+    /// A stream that fails before its first record has not started either.
+    fileprivate var isStarting: Bool {
+        ["created", "planned"].contains(self.state)
+            || ["failing", "failed"].contains(self.state) && self.inputRecords ?? 0 == 0
+    }
+}
