@@ -60,7 +60,7 @@ function head(job, page) {
   const facts = [
     job.progress?.situation,
     job.manager !== undefined && `managed by node ${job.manager}`,
-    job.runs > 1 && `begun ${job.runs} times`,
+    stateOf(job) === "starting" && job.starting.reason !== job.progress?.situation && job.starting.reason,
     submitted(job) && `submitted ${submitted(job)}`,
   ];
   return h("div", { key: "head", class: "head" },
@@ -138,18 +138,18 @@ async function act(page, action) {
   page.look();
 }
 
-// Why it began again.
+// Why it has restarted.
 
 function restarts(job) {
   const { count: times, isFailing, reasons } = job.restarts ?? {};
   if (!times) return null;
   const row = ({ reason, node, count: own, lastAt, isFailure }) => h("li", { key: `${lastAt} ${reason}` },
     h("p", { class: "facts" }, [
-      ago(Date.now() - lastAt), `on node ${node}`, own > 1 && `${own} times`, isFailure ? "failed" : "moved",
+      ago(Date.now() - lastAt), `on node ${node}`, own > 1 && own < times && `${own} of them`, isFailure ? "failed" : "moved",
     ].filter(Boolean).join(" · ")),
     isFailure ? failureText(reason) : h("p", {}, reason));
   return h("section", { key: "restarts", class: isFailing ? "panel failing" : "panel" },
-    h("h2", {}, `Began again ${times === 1 ? "once" : `${count(times)} times`}`,
+    h("h2", {}, counted(times, "restart"),
       isFailing ? h("small", {}, "and may fail again") : null),
     h("ol", { class: "restarts" }, reasons.map(row)));
 }

@@ -12,12 +12,15 @@ const SEARCH_COUNT = 10;
 const ENDED_COUNT = 200;
 
 const search = { text: "", state: null, showsAll: false };
-const STATES = ["running", "failing", "finished", "failed", "cancelled"];
+const STATES = ["running", "starting", "failing", "finished", "failed", "cancelled"];
 
-/** The state of a job, or that it begins again and again. */
-export const stateOf = (job) => (!hasEnded(job) && job.restarts?.isFailing ? "failing" : job.state);
+/** The state of a job; a running job may be "failing" or "starting" instead. */
+export function stateOf(job) {
+  if (!hasEnded(job) && job.restarts?.isFailing) return "failing";
+  return job.state === "running" && job.starting ? "starting" : job.state;
+}
 
-const COLUMNS = [["id", "Job"], ["program", "Program"], ["state", "State"], ["since", "Submitted"], ["runs number", "Runs"],
+const COLUMNS = [["id", "Job"], ["program", "Program"], ["state", "State"], ["since", "Submitted"], ["runs number", "Restarts"],
   ["manager", "Manager"], ["progress", "Progress"], ["situation", "Situation"]];
 
 /** `page` has `render()`. */
@@ -98,13 +101,13 @@ function jobTable(title, jobs, none, page) {
 
 function jobRow(job) {
   const progress = known.progress.get(job.id);
-  const [far, situation] = hasEnded(job) ? outcome(job) : [howFar(progress), progress?.situation ?? ""];
+  const [far, situation] = hasEnded(job) ? outcome(job) : activity(job, progress);
   return h("tr", { key: job.id, onclick: open },
     h("th", { scope: "row", class: "id" }, h("a", { href: `#/jobs/${encodeURIComponent(job.id)}` }, job.id)),
     h("td", { class: "program", title: job.program }, job.program),
     h("td", { class: "state" }, job.isStopping ? badge("stopping") : badge(stateOf(job))),
     h("td", { class: "since" }, submitted(job)),
-    h("td", { class: "runs number" }, String(job.runs)),
+    h("td", { class: "runs number" }, String(job.restarts?.count ?? 0)),
     h("td", { class: "manager" }, job.manager === undefined ? "" : `node ${job.manager}`),
     far || !situation ? h("td", { key: "progress", class: "progress" }, far) : null,
     h("td", { key: "situation", class: "situation", colspan: far || !situation ? 1 : 2, title: situation }, situation));
@@ -117,6 +120,14 @@ export const submitted = (job) => (job.submittedAt === undefined ? "" : ago(Date
 function open(event) {
   if (event.target.closest("a") || !getSelection().isCollapsed) return;
   event.currentTarget.querySelector("a").click();
+}
+
+/** How far a job has come and what it does; the reason takes both columns if the job is starting or failing. */
+function activity(job, progress) {
+  const state = stateOf(job);
+  if (state === "starting") return ["", job.starting.reason];
+  if (state === "failing") return ["", job.restarts.reasons.find((one) => one.isFailure).reason.split("\n")[0]];
+  return [howFar(progress), progress?.situation ?? ""];
 }
 
 function howFar(progress) {
