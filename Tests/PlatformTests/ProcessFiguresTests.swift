@@ -90,6 +90,22 @@ private func mappedMemory(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         #expect(bytes == 350)
     }
 
+    @Test func `cached files are available whether they are active or not`() {
+        let files = [
+            "/sys/fs/cgroup/memory.max": "1000\n", "/sys/fs/cgroup/memory.current": "900\n",
+            "/sys/fs/cgroup/memory.stat": "active_anon 100\ninactive_file 50\nactive_file 700\n",
+            "/sys/fs/cgroup/memory/memory.limit_in_bytes": "1000\n",
+            "/sys/fs/cgroup/memory/memory.usage_in_bytes": "900\n",
+            "/sys/fs/cgroup/memory/memory.stat": "active_file 1\ntotal_inactive_file 50\ntotal_active_file 600\n",
+        ]
+
+        let version2 = AvailableMemory.controlGroupBytes(membership: "0::/\n") { files[$0] }
+        let version1 = AvailableMemory.controlGroupBytes(membership: "4:memory:/\n") { files[$0] }
+
+        #expect(version2 == 850)
+        #expect(version1 == 750)
+    }
+
     @Test func `memory beyond which a control group is slowed down isn't there`() {
         let files = [
             "/sys/fs/cgroup/a/memory.max": "9000\n", "/sys/fs/cgroup/a/memory.high": "1000\n",

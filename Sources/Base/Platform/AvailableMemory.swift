@@ -31,19 +31,19 @@ package enum AvailableMemory {
 private struct ControlGroupFiles {
     let limits: [String]
     let usage: String
-    let reclaimable: String
+    let reclaimable: [String]
 
     static let version2 = ControlGroupFiles(
         // Beyond `high` the kernel slows processes down until they crawl; beyond `max` it ends them.
         limits: ["memory.max", "memory.high"],
         usage: "memory.current",
-        reclaimable: "inactive_file"
+        reclaimable: ["inactive_file", "active_file"]
     )
 
     static let version1 = ControlGroupFiles(
         limits: ["memory.limit_in_bytes"],
         usage: "memory.usage_in_bytes",
-        reclaimable: "total_inactive_file"
+        reclaimable: ["total_inactive_file", "total_active_file"]
     )
 
     func left(in directory: String, _ read: (String) -> String?) -> Int64? {
@@ -54,11 +54,10 @@ private struct ControlGroupFiles {
         else { return nil }
         // Cached files count as used, though the kernel drops them when somebody needs the memory.
         let statistics = read("\(directory)/memory.stat") ?? ""
-        var reclaimable: Int64 = 0
-        for line in statistics.split(separator: "\n") where line.hasPrefix(self.reclaimable + " ") {
-            reclaimable = line.split(separator: " ").last.map(String.init).flatMap(Self.number) ?? 0
-        }
-        return max(0, limit - usage + reclaimable)
+        let lines = statistics.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
+        let cached = lines.filter { $0.count == 2 && self.reclaimable.contains($0[0]) }.compactMap { Int64($0[1]) }
+        // The files are read at different moments, so the cache may seem larger than the usage.
+        return max(0, limit - cached.reduce(usage) { max(0, $0 - $1) })
     }
 
     private static func number(_ text: String) -> Int64? {
