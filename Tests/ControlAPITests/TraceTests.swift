@@ -44,6 +44,17 @@ import Testing
         #expect(address?.headers.map { "\($0.name): \($0.value)" } == ["api-key: a b", "tenant: 7"])
     }
 
+    @Test func `the headers for traces replace the general ones`() throws {
+        let variables = [
+            "OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector:1", "OTEL_EXPORTER_OTLP_HEADERS": "a=1,b=2",
+            "OTEL_EXPORTER_OTLP_TRACES_HEADERS": "a=3",
+        ]
+
+        let address = try CollectorAddress { variables[$0] }
+
+        #expect(address?.headers.map(\.value) == ["3"])
+    }
+
     @Test func `an address for traces alone is taken as it is, and what isn't one is refused`() throws {
         let own = try CollectorAddress { $0 == "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT" ? "http://collector:1/x" : nil }
 

@@ -69,7 +69,8 @@ package final class TraceExporter: Sendable {
             ? try ControlClient(
                 server: collector.server,
                 token: nil,
-                trusting: variable("OTEL_EXPORTER_OTLP_CERTIFICATE")
+                trusting: variable("OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE")
+                    ?? variable("OTEL_EXPORTER_OTLP_CERTIFICATE")
             ) : ControlClient(server: collector.server)
         do {
             try self.thread.withLock { thread throws(EnvironmentError) in
@@ -210,7 +211,7 @@ struct CollectorAddress {
         self.server = NodeAddress(host: host, port: url.port ?? (url.scheme == "https" ? 443 : 80))
         let path = url.path()
         self.path = own != nil ? (path.isEmpty ? "/" : path) : (path.hasSuffix("/") ? path : path + "/") + "v1/traces"
-        let headers = variable("OTEL_EXPORTER_OTLP_HEADERS") ?? ""
+        let headers = variable("OTEL_EXPORTER_OTLP_TRACES_HEADERS") ?? variable("OTEL_EXPORTER_OTLP_HEADERS") ?? ""
         self.headers = headers.split(separator: ",").compactMap { pair in
             let parts = pair.split(separator: "=", maxSplits: 1)
             guard parts.count == 2, let value = PercentCoding.decode(Array(parts[1].utf8)) else { return nil }
