@@ -96,7 +96,7 @@ class Tokens(harness.WithCluster):
 
     def test_a_node_does_not_start_with_an_invalid_line(self):
         file = self.write("invalid", f"{token('a')} role=reader")
-        done = subprocess.run([harness.WEIR, "node", "--data", self.directory / "unused", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0",
-                               "--http-tokens", file], capture_output=True, text=True, timeout=20)
+        done = subprocess.run([harness.WEIR, "node", "--data", self.directory / "unused", "--listen", "127.0.0.1:0",
+                               "--http", "127.0.0.1:0", "--http-tokens", file], capture_output=True, text=True, timeout=20)
         self.assertEqual(done.returncode, 2)
         self.assertIn("line 1: the role must be read, write or admin", done.stderr)

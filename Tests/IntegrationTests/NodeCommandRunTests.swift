@@ -68,7 +68,8 @@ import Testing
         #expect(text.contains("can't decode the record at"), "\(text)")
         #expect(text.contains("in/events.json") && text.contains("offset 21"), "\(text)")
         #expect(why.contains("offset 21"), "\(why)")
-        #expect(list.contains("\(job)  running, failing") && list.contains("offset 21"), "\(list)")
+        let words = list.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        #expect(list.contains("\(job)  running, failing") && words.contains("offset 21"), "\(list)")
     }
 
     @Test func `a program that goes on from a job has the parameters of that one`() throws {

@@ -33,7 +33,8 @@ struct DeploymentWait {
                     as: JobDocument.self
                 )
                 if let status = self.conclude(job) { return status }
-                reason = job.starting?.reason ?? reason
+                let failure = job.isFailing ? job.restarts?.reasons.first?.reason : nil
+                reason = failure.map { String($0.prefix { $0 != "\n" }) } ?? job.starting?.reason ?? reason
                 deployedAt = job.starting?.isDeployed == true ? deployedAt ?? clock.now : nil
                 if let deployedAt, clock.now - deployedAt >= Self.outsideTimeout {
                     self.note("is still starting", reason)
