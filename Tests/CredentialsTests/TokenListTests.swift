@@ -16,7 +16,7 @@ import Testing
     @Test(arguments: [
         ("# people\r\n\n  @  \r\n", "line 3: admin *"), ("@ # alice\n", "alice: admin *"),
         ("@\trole=read", "line 1: read *"), ("@ program=a.fl role=write # shop", "shop: write a.fl"),
-        ("@ program=a.fl", "line 1: admin a.fl"), ("@ # a\n@ # b", "b: admin *"),
+        ("@ program=a.fl", "line 1: admin a.fl"), ("@ # a\n@ # b", "b: admin *"), ("\u{FEFF}@", "line 1: admin *"),
     ])
     func `a line has a token, its rights and its name`(text: String, expected: String) {
         let list = Self.list(text)

@@ -37,13 +37,15 @@ package struct TokenList: Sendable {
     /// Further errors and warnings are omitted.
     private static let messagesLimit = 10
     private static let blanks = Array(" \t\r".utf8)
+    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
     private static let attributes = ["role=", "program="]
 
     package var count: Int { self.grants.count }
 
     package init(_ bytes: [UInt8]) {
         var conflicting: Set<Digest> = []
-        let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        let text = bytes.dropFirst(bytes.starts(with: Self.byteOrderMark) ? Self.byteOrderMark.count : 0)
+        let lines = text.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         for (number, line) in zip(1..., lines.map(Self.trimmed)) where !line.isEmpty && line.first != UInt8(ascii: "#")
         {
             do throws(LineError) {
