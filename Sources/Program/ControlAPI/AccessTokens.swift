@@ -38,7 +38,7 @@ final class AccessTokens: Sendable {
     /// It compares contents, which also notices a replaced symbolic link and a change that keeps the modification time.
     func follow(log: @Sendable (String) -> Void) async {
         var reload = TokenReload(contents: self.firstContents)
-        while (try? await Task.sleep(for: Self.pollInterval)) != nil,
+        while (try? await Task.sleep(for: Self.pollInterval)) != nil,  // tidy:allow the file is polled
             let reading = try? await NIOThreadPool.singleton.runIfActive({ Self.read(self.path) })
         {
             switch reload.step(reading) {

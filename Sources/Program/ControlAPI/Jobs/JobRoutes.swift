@@ -63,16 +63,7 @@ struct JobRoutes {
         router.post("/v1/eval") { request, context in
             try await self.recorder.traced(request, "POST /v1/eval") { try await self.evaluate(request, context, $0) }
         }
-        router.get("/v1/jobs") { _, context in
-            let jobs = try await self.jobs.all().filter { context.hasAccess(to: $0.program.programName) }
-            let startups = await self.jobs.startups(of: jobs)
-            // Of many jobs that takes a while, in which others want their answers.
-            return try await NIOThreadPool.singleton.runIfActive {
-                Self.response(
-                    "[" + (try jobs.map { try Self.text($0, starting: startups[$0.id]) }).joined(separator: ",") + "]"
-                )
-            }
-        }
+        router.get("/v1/jobs") { _, context in try await self.list(context) }
         router.get("/v1/jobs/:id") { request, context in
             let job = try await self.job(try Self.id(context), waiting: Self.wait(request))
             let progress = !job.state.isTerminal ? await self.jobs.progress(of: job) : nil
@@ -115,6 +106,16 @@ struct JobRoutes {
             _ = try await self.job(id, waiting: 0)
             try await self.jobs.cancel(id)
             return Self.response(try Self.text(try await self.job(id, waiting: 0)))
+        }
+    }
+
+    private func list(_ context: ControlContext) async throws -> Response {
+        let jobs = try await self.jobs.all().filter { context.hasAccess(to: $0.program.programName) }
+        let startups = await self.jobs.startups(of: jobs)
+        // Encoding many jobs takes long enough to delay other requests.
+        return try await NIOThreadPool.singleton.runIfActive {
+            let texts = try jobs.map { try Self.text($0, starting: startups[$0.id]) }
+            return Self.response("[" + texts.joined(separator: ",") + "]")
         }
     }
 
