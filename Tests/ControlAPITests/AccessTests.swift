@@ -17,7 +17,8 @@ import Testing
         try tokens.write(toFile: path, atomically: false, encoding: .utf8)
         defer { try? FileManager.default.removeItem(atPath: path) }  // it lies with temporary files
         var access = ControlAccess()
-        access.log = log
+        // The file is removed after it was read, which the node reports.
+        access.log = { if !$0.contains(path) { log($0) } }
         try access.readTokens(path)
         return access
     }
