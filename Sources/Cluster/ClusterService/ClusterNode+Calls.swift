@@ -52,6 +52,10 @@ extension ClusterNode {
         guard let call = self.calls[number] else { return }
         let host = self.hosts[call.group]
         if host?.isLeader == true {
+            guard host?.service.flatMap({ self.groupObservers[$0] })?.admits(call.request, at: self.now) != false else {
+                self.calls.place(number, .waiting)
+                return self.calls.waiting.append(number)
+            }
             self.calls.place(number, .here)
             self.enqueue(number, call)
             return

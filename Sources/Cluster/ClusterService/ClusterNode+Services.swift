@@ -62,6 +62,7 @@ extension ClusterNode {
             itself: self.id,
             isLeader: host.isLeader,
             voters: present,
+            allVoters: Array(voters),
             life: nodes[self.id.node].flatMap { $0.status == .up ? $0.since.rawValue : nil }
         )
     }

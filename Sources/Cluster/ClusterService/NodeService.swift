@@ -31,6 +31,9 @@ package protocol NodeService: AnyObject, Sendable {
     /// Some milliseconds have passed since the last call.
     func ticked(_ node: isolated ClusterNode)
 
+    /// Whether this node, as the leader of a group of the service, may serve a request now; otherwise the request waits.
+    func admits(_ request: GroupRequest, at now: Int64) -> Bool
+
     /// Adds what the service counts.
     func count(into metrics: inout NodeMetrics)
 
@@ -46,6 +49,7 @@ extension NodeService {
     package func received(_ message: [UInt8], from node: ReplicaID) {}
     package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {}
     package func ticked(_ node: isolated ClusterNode) {}
+    package func admits(_ request: GroupRequest, at now: Int64) -> Bool { true }
     package var expectsNextMessage: Bool { false }
     package func count(into metrics: inout NodeMetrics) {}
     package func stop() {}
@@ -68,6 +72,9 @@ package struct GroupView: Sendable {
 
     /// The nodes that have a vote in the group and are up.
     package let voters: [ReplicaID]
+
+    /// The nodes that have a vote in the group, including those that are down.
+    package let allVoters: [ReplicaID]
 
     /// Another one whenever the cluster has taken this node for down; nil while it does.
     package let life: UInt64?
