@@ -141,6 +141,14 @@ extension RaftCluster {
     /// `now`: A clock that may be fast or slow, and never jumps.
     func tickService(_ node: Int, now: Int64) {
         guard let replica = self.nodes[node].replica else { return }
+        if replica.role == .leader {
+            var clocks: [UInt32: Int64] = [:]
+            for other in self.nodes where other.replica != nil && !other.isPaused {
+                clocks[other.id.node] = other.serviceOffset + self.queue.now / 1_000 * other.clockRate / 1_000
+            }
+            let voters = replica.membership.voters.map(\.node)
+            self.nodes[node].machine.read(clocks: clocks, of: voters, on: UInt32(node))
+        }
         let command = self.nodes[node].machine.tick(isLeader: replica.role == .leader, now: now)
         guard let command else { return }
         self.propose(command, for: .service(node: node, epoch: self.nodes[node].epoch), at: node)

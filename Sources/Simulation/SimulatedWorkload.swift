@@ -27,12 +27,16 @@ package protocol SimulatedMachine: Sendable {
     /// - Returns: A command for the log; ``ended(_:)`` says what came of it.
     mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]?
 
+    /// Gives the wall clocks of the voters before a tick, by node; a voter that is down has none.
+    mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32)
+
     /// `answer`: What the command of ``tick(isLeader:now:)`` was told; nil where nobody knows.
     mutating func ended(_ answer: [UInt8]?)
 }
 
 extension SimulatedMachine {
     package mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]? { nil }
+    package mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32) {}
     package mutating func ended(_ answer: [UInt8]?) {}
 }
 
