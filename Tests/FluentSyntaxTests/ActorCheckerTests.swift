@@ -67,7 +67,7 @@ import Testing
         ("(define-distributed-actor a :durable 1 (receive ((go) (stop))))", "option-value"),
         ("(define-distributed-actor a :version 0 (receive ((go) (stop))))", "option-value"),
         ("(define-distributed-actor a :upgrade (fn (old) old) (receive ((go) (stop))))", "missing-option"),
-        ("(define-distributed-actor a :version 2 :upgrade (fn (a b) [a b]) (receive ((go) (stop))))", "argument-count"),
+        ("(define-distributed-actor a :version 2 :upgrade (fn (a b c) c) (receive ((go) (stop))))", "argument-count"),
         ("(define-distributed-actor a :state (fn (x) x) (receive ((go) (stop))))", "cannot-travel"),
         ("(define-distributed-actor a (receive ((go) (become [inc (fn (x) x)]))))", "cannot-travel"),
         ("(define m {:f (fn (x) x)}) (define-distributed-actor a (receive ((go) (become m))))", "cannot-travel"),

@@ -258,6 +258,7 @@ extension Builtin {
         case .selfAddress: Row("self", 0...0, "", .actors, .reads, .only(.actorIdentity), .never)
         case .become: Row("become", 1...1, "state", .actors, [.writes, .serializes], .only(.actor), .never)
         case .stopActor: Row("stop", 0...0, "", .actors, .writes, .only(.actor), .never)
+        case .cancelTimer: Row("cancel-timer", 1...1, "name", .actors, [.writes, .serializes], .only(.actor), .never)
         case .watchActor: Row("watch", 1...1, "actor", .actors, .writes, .only(.actor), .never)
         case .discoverActors:
             Row("discover-actors", 1...1, "type", .actors, [.reads, .startsActors, .persists], .topLevel, .host)

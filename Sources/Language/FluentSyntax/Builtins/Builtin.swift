@@ -218,6 +218,7 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case addMember
     case members
     case clearTimer
+    case cancelTimer
 }
 
 extension Builtin {

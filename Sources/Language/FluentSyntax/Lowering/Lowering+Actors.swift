@@ -70,7 +70,7 @@ extension Lowering {
         }
         if option.name == "upgrade" {
             let value = self.lowerJobFunction(option.value)
-            self.checkJobFunction(":upgrade", value, FunctionShape(counts: 1...1, usage: "(lambda (old) …)"))
+            self.checkJobFunction(":upgrade", value, FunctionShape(counts: 1...2, usage: "(lambda (old) …)"))
             return value
         }
         let value = self.lower(option.value)

@@ -15,6 +15,16 @@ extension Lowering {
     /// Lowers `(! actor message)`, `(? actor message)` and `(send-after time actor message)`.
     mutating func lowerSending(_ builtin: Builtin, _ items: [SyntaxNode], range: SourceRange) -> Expression {
         let signature = builtin.signature
+        // The :name of a timer becomes the first argument.
+        var (items, timerName) = (items, [Expression]())
+        if builtin == .sendAfter, items.count == 6, items[4].keywordName != nil {
+            let options = self.optionPairs(items[4...], of: signature.name)
+            for option in options where option.name != "name" {
+                self.reportUnknownOption(option, of: signature.name, among: ["name"])
+            }
+            timerName = options.map { self.lower($0.value) }
+            items.removeLast(2)
+        }
         guard items.count == signature.minimumCount + 1, let message = items.last else {
             for item in items.dropFirst() { _ = self.lower(item) }
             return self.fail(
@@ -24,7 +34,7 @@ extension Lowering {
                 at: range
             )
         }
-        let others = items.dropFirst().dropLast().map { self.lower($0) }
+        let others = timerName + items.dropFirst().dropLast().map { self.lower($0) }
         switch self.reading(of: message, asks: builtin == .ask) {
         case .value: return Expression(.builtin(builtin, arguments: others + [self.lower(message)]), range: range)
         case .message(let name):

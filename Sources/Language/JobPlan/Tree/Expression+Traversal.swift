@@ -1,4 +1,4 @@
-import FluentSyntax
+package import FluentSyntax
 
 extension Expression {
     /// The same expression with every direct subexpression replaced, in the order of evaluation.
@@ -18,7 +18,7 @@ extension Expression {
     }
 
     /// Whether some expression of the tree, this one included, satisfies `predicate`.
-    func containsAny(_ predicate: (Expression) -> Bool) -> Bool {
+    package func containsAny(_ predicate: (Expression) -> Bool) -> Bool {
         if predicate(self) { return true }
         var isFound = false
         self.forEachChild { child in
