@@ -21,13 +21,17 @@ import Testing
             .transact(Self.transaction), .openSession(birth: birth, milliseconds: 5),
             .renewSession(SessionID(rawValue: 1)), .closeSession(SessionID(rawValue: 2)),
             .tick(previous: 1, milliseconds: 2, seen: 3),
+            .clockTick(
+                ClockTick(previous: 1, milliseconds: nil, seen: 3, voterCount: 3, readings: [.init(node: 2, clock: 9)])
+            ),
+            .transact(DataTransaction(operations: [.removeNamed("q/a", name: [1]), .skipVersions(to: 7)])),
         ]
     }
 
     private static let outcomes: [DataOutcome] = [
         .done(version: 3, items: [nil, QueueItem(number: 1, content: [2], attempt: 3)]), .conflict(read: 1),
         .missing(operation: 2), .full, .noSession, .tooManyOpen, .opened(SessionID(rawValue: 5)),
-        .ticked(at: 7), .stale, .unreadable,
+        .ticked(at: 7), .stale, .unreadable, .deferred,
     ]
 
     @Test func `commands and outcomes are read as they were written`() {
@@ -52,7 +56,28 @@ import Testing
         #expect(forms == [1, 2])
         #expect(DataCommand(keeping.encoded) == keeping)
         #expect(DataCommand([1] + keeping.encoded.dropFirst()) == nil)
-        #expect(DataCommand(DataCommand.inFirstForm(keeping.encoded)) == setting)
+        #expect(DataCommand.downgrade(keeping.encoded, toForm: 1) == setting.encoded)
+    }
+
+    @Test func `older members get no priority, and no named timer`() {
+        let plain = DataTransaction(operations: [.remove("bank/a")])
+        var urgent = DataTransaction(operations: [.remove("bank/a"), .removeNamed("q/a", name: nil)])
+        urgent.priority = DataTransaction.Priority(owner: 1, attempt: 3, elapsedMilliseconds: 100)
+        let timer = DataTransaction(operations: [.removeNamed("q/a", name: [1])])
+
+        let downgraded = [urgent, timer].map { DataCommand.downgrade(DataCommand.transact($0).encoded, toForm: 3) }
+
+        #expect(downgraded == [DataCommand.transact(plain).encoded, nil])
+    }
+
+    @Test func `the answer to a batch has the first form, whatever its outcomes are`() throws {
+        var store = DataStore()
+        var batch = DataBatch()
+        _ = batch.add(DataCommand.closeSession(SessionID(rawValue: 2)).encoded)
+
+        let answer = try store.apply(batch.encoded, at: LogIndex(rawValue: 1))
+
+        #expect(answer.first == 1)
     }
 
     @Test func `a command of a later form ends the replica`() {

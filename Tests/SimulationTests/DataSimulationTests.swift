@@ -9,7 +9,7 @@ import Testing
         #expect(run.code == 0, "\(run.text.suffix(2_000))")
     }
 
-    @Test(arguments: ["forgets-outcomes", "ignores-reads", "ends-leases", "halves-snapshots"])
+    @Test(arguments: ["forgets-outcomes", "ignores-reads", "ends-leases", "halves-snapshots", "ignores-reservations"])
     func `a bug that is planted around exact data is found by random simulation`(bug: String) throws {
         let run = try Self.simulate("seeds", "0", "40", bug)
 

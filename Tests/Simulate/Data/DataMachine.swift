@@ -20,6 +20,8 @@ enum DataBug: String, CaseIterable {
     case endsLeases = "ends-leases"
     /// Whoever has held an item is done with it, also when somebody else got it since.
     case ignoresAttempts = "ignores-attempts"
+    /// Others change the keys that a transaction has reserved.
+    case ignoresReservations = "ignores-reservations"
     /// A snapshot lacks a part.
     case halvesSnapshots = "halves-snapshots"
     /// A snapshot lacks what clients have asked for.
@@ -35,11 +37,21 @@ struct DataMachine: SimulatedMachine {
     private var tickedAt: Int64?
     private let bugs: Set<DataBug>
 
-    init(_ bugs: Set<DataBug>) { self.bugs = bugs }
+    /// False for a cluster that still has a node of an older version.
+    private let usesClocks: Bool
+    private var voters: LedTime.Voters?
+    private var clocks: [UInt32: Int64] = [:]
+
+    init(_ bugs: Set<DataBug>, usesClocks: Bool) {
+        self.bugs = bugs
+        // These bugs are planted in the ticks without clocks.
+        self.usesClocks = usesClocks && bugs.isDisjoint(with: [.trustsClocks, .countsTimeTwice])
+    }
 
     mutating func apply(_ command: [UInt8]?, at index: LogIndex) -> [UInt8] {
         guard var bytes = command else { return [] }
         if !self.bugs.isEmpty { bytes = self.spoilt(bytes) }
+        if self.bugs.contains(.ignoresReservations) { self.store.reservations = Reservations() }
         do {
             return try self.store.apply(bytes, at: index)
         } catch {
@@ -51,8 +63,19 @@ struct DataMachine: SimulatedMachine {
 
     // MARK: Time
 
+    mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32) {
+        guard let own = clocks[node] else { return }
+        self.voters = LedTime.Voters(voters, own: ClockReading(node: node, clock: own), usesClocks: self.usesClocks)
+        self.clocks = clocks
+    }
+
     mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]? {
-        guard let tick = self.time.look(at: self.store, isLeader: isLeader, now: now) else { return nil }
+        if self.time.beginPoll(at: now) {
+            for (node, clock) in self.clocks { self.time.record(clock: clock, of: node, askedAt: now, answeredAt: now) }
+        }
+        guard let tick = self.time.look(at: self.store, isLeader: isLeader, now: now, among: self.voters) else {
+            return nil
+        }
         guard !self.bugs.isEmpty, case .tick(let previous, var elapsed, let seen) = tick else { return tick.encoded }
         if self.bugs.contains(.trustsClocks) { elapsed = max(0, now - self.store.time) }
         if self.bugs.contains(.countsTimeTwice), let tickedAt { elapsed = now - tickedAt }
@@ -96,7 +119,9 @@ struct DataMachine: SimulatedMachine {
     // MARK: Bugs
 
     private func spoilt(_ bytes: [UInt8]) -> [UInt8] {
-        if let parts = DataBatch.parts(of: bytes) { return DataBatch.encoding(of: parts.map(self.spoilt)) }
+        if let parts = DataBatch.parts(of: bytes) {
+            return DataBatch.encoding(of: parts.map(self.spoilt), form: bytes[0])
+        }
         return DataCommand(bytes).map { self.spoilt($0).encoded } ?? bytes
     }
 

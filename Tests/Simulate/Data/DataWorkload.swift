@@ -32,6 +32,7 @@ struct DataWorkload: SimulatedWorkload {
 
     /// Whether commands share their entries with others, as those of nodes do: versions then run ahead of the log.
     private let sendsBatches: Bool
+    private let usesClocks: Bool
     private var random: SplitMix64
     private var clients: [Client]
     private var scenarios: [any DataScenario]
@@ -49,16 +50,17 @@ struct DataWorkload: SimulatedWorkload {
         let clocks = ClockAllowance(driftPercent: swarm.driftPercent)
         let all: [any DataScenario] = [
             ListScenario(), AccountScenario(), QueueScenario(), JobScenario(clocks), LockScenario(clocks),
-            RegisterScenario(),
+            RegisterScenario(), PriorityScenario(clocks),
         ]
         let chosen = all.filter { _ in random.chance(percent: 50) }
         self.scenarios = chosen.isEmpty ? [all[random.next(in: 0..<all.count)]] : chosen
         self.sessionMilliseconds = [500, 5_000, 60_000][random.next(in: 0..<3)]
         self.sendsBatches = random.chance(percent: 50)
+        self.usesClocks = random.chance(percent: 75)
         self.random = random
     }
 
-    func makeMachine() -> any SimulatedMachine { DataMachine(self.bugs) }
+    func makeMachine() -> any SimulatedMachine { DataMachine(self.bugs, usesClocks: self.usesClocks) }
 
     // MARK: Operations
 
@@ -130,7 +132,7 @@ struct DataWorkload: SimulatedWorkload {
             self.clients[client].session = nil
             self.lostSessionCount += 1
             return nil
-        case (.committing, .done), (.committing, .conflict), (.committing, .missing):
+        case (.committing, .done), (.committing, .conflict), (.committing, .missing), (.committing, .deferred):
             let step = self.scenarios[scenario].take(.outcome(outcome), by: client, at: now)
             return self.request(for: step, of: client)
         default:

@@ -141,6 +141,7 @@ package final class ActorNodeService: NodeService, DataFollower {
     }
 
     package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
+        if let clock = self.data.clock(for: question) { return answer(clock) }
         guard let question = TransientSurvey.Question(question) else { return answer([]) }
         let hosts = self.hosts.withLock { $0 }.filter { question.program == nil || $0.key == question.program }
         let systems = hosts.values.compactMap { $0.system?.transients }

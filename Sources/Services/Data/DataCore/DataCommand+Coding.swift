@@ -5,31 +5,42 @@ internal import ClusterCore
 extension DataCommand {
     /// What outcomes, snapshots and most commands have: each command has the first form that can say it.
     package static let form: UInt8 = 1
-    package static let newestForm: UInt8 = 3
+    package static let newestForm: UInt8 = 4
 
     /// The form of change feeds and lease renewals, which no earlier form can express.
     package static let feedForm: UInt8 = 3
 
+    /// The form of clocks, priorities, named items and skipped versions.
+    package static let clockForm: UInt8 = 4
+
     private var form: UInt8 {
+        if case .clockTick = self { return Self.clockForm }
         guard case .transact(let transaction) = self else { return Self.form }
-        return transaction.operations.reduce(Self.form) { form, operation in
-            switch operation {
-            case .replace: max(form, 2)
-            case .feed, .renewLease: Self.feedForm
-            default: form
-            }
+        return transaction.operations.reduce(transaction.priority == nil ? Self.form : Self.clockForm) {
+            max($0, $1.form)
         }
     }
 
-    /// What comes nearest to an encoded command while some member reads the first form only: rows lose their deadlines.
-    package static func inFirstForm(_ command: [UInt8]) -> [UInt8] {
-        guard command.first != Self.form, case .transact(var transaction)? = DataCommand(command) else {
-            return command
+    /// Returns the nearest equivalent of an encoded command for members that read only an older form, or nil if there is none.
+    ///
+    /// Transactions lose their priority, versions are not skipped, and in the first form replaced rows lose their deadlines.
+    package static func downgrade(_ command: [UInt8], toForm form: UInt8) -> [UInt8]? {
+        guard command.first ?? 0 > form, case .transact(var transaction)? = DataCommand(command) else { return command }
+        transaction.priority = nil
+        transaction.operations = transaction.operations.compactMap { operation in
+            switch operation {
+            case .replace(let key, let value) where form < operation.form: .set(key, value, milliseconds: nil)
+            // No named item can exist yet.
+            case .removeNamed(_, name: nil), .skipVersions: nil
+            default: operation
+            }
         }
-        transaction.operations = transaction.operations.map {
-            if case .replace(let key, let value) = $0 { .set(key, value, milliseconds: nil) } else { $0 }
-        }
-        return DataCommand.transact(transaction).encoded
+        let downgraded = DataCommand.transact(transaction)
+        return downgraded.form <= form ? downgraded.encoded : nil
+    }
+
+    package static func isTick(_ command: [UInt8]) -> Bool {
+        command.count > 1 && (command[1] == Tag.tick || command[1] == Tag.clockTick)
     }
 
     enum Tag {
@@ -39,15 +50,18 @@ extension DataCommand {
         static let closeSession: UInt8 = 3
         static let tick: UInt8 = 4
         static let batch: UInt8 = 5
+        static let clockTick: UInt8 = 6
     }
 
     package var encoded: [UInt8] {
         var writer = MessageWriter(capacity: 960)
-        writer.write(self.form)
+        let form = self.form
+        writer.write(form)
         switch self {
         case .transact(let transaction):
             writer.write(Tag.transact)
             transaction.write(to: &writer)
+            if form >= Self.clockForm { writer.write(transaction.priority) { $0.write(to: &$1) } }
         case .openSession(let birth, let milliseconds):
             writer.write(Tag.openSession)
             writer.write(birth.bytes)
@@ -63,6 +77,9 @@ extension DataCommand {
             writer.write(previous)
             writer.write(milliseconds)
             writer.write(seen)
+        case .clockTick(let tick):
+            writer.write(Tag.clockTick)
+            tick.write(to: &writer)
         }
         return writer.bytes
     }
@@ -81,9 +98,14 @@ extension DataCommand {
     }
 
     private init(from reader: inout MessageReader) throws(MessageError) {
-        guard try reader.read(UInt8.self) <= Self.newestForm else { throw .invalid("the form of a command", offset: 0) }
+        let form = try reader.read(UInt8.self)
+        guard form <= Self.newestForm else { throw .invalid("the form of a command", offset: 0) }
         switch try reader.read(UInt8.self) {
-        case Tag.transact: self = .transact(try DataTransaction(from: &reader))
+        case Tag.transact:
+            var transaction = try DataTransaction(from: &reader)
+            if form >= Self.clockForm, try reader.readFlag() { transaction.priority = try .init(from: &reader) }
+            self = .transact(transaction)
+        case Tag.clockTick: self = .clockTick(try ClockTick(from: &reader))
         case Tag.openSession:
             guard let birth = IdempotencyKey(bytes: try reader.readBytes()) else {
                 throw .invalid("the name of a session", offset: reader.position)
@@ -94,6 +116,17 @@ extension DataCommand {
         case Tag.tick:
             self = .tick(previous: try reader.read(), milliseconds: try reader.read(), seen: try reader.read())
         default: throw .invalid("the kind of a command", offset: 1)
+        }
+    }
+}
+
+extension DataTransaction.Operation {
+    fileprivate var form: UInt8 {
+        switch self {
+        case .replace: 2
+        case .feed, .renewLease: DataCommand.feedForm
+        case .removeNamed, .skipVersions: DataCommand.clockForm
+        default: DataCommand.form
         }
     }
 }
@@ -112,6 +145,8 @@ extension DataTransaction {
         static let replace: UInt8 = 9
         static let feed: UInt8 = 10
         static let renewLease: UInt8 = 11
+        static let removeNamed: UInt8 = 12
+        static let skipVersions: UInt8 = 13
     }
 
     func write(to writer: inout MessageWriter) {
@@ -130,48 +165,38 @@ extension DataTransaction {
     private static func write(_ operation: Operation, to writer: inout MessageWriter) {
         switch operation {
         case .set(let key, let value, let milliseconds):
-            writer.write(Tag.set)
-            writer.write(key.bytes)
+            writer.write(Tag.set, key)
             writer.write(value)
             writer.write(milliseconds) { milliseconds, writer in writer.write(milliseconds) }
         case .replace(let key, let value):
-            writer.write(Tag.replace)
-            writer.write(key.bytes)
+            writer.write(Tag.replace, key)
             writer.write(value)
         case .remove(let key):
-            writer.write(Tag.remove)
-            writer.write(key.bytes)
+            writer.write(Tag.remove, key)
         case .renew(let key, let milliseconds):
-            writer.write(Tag.renew)
-            writer.write(key.bytes)
+            writer.write(Tag.renew, key)
             writer.write(milliseconds)
         case .append(let key, let content, let milliseconds):
-            writer.write(Tag.append)
-            writer.write(key.bytes)
+            writer.write(Tag.append, key)
             writer.write(content)
             writer.write(milliseconds)
         case .take(let key, let number, let attempt):
-            writer.write(Tag.take)
-            writer.write(key.bytes)
+            writer.write(Tag.take, key)
             writer.write(number)
             writer.write(attempt)
         case .expect(let key, let after, let number):
-            writer.write(Tag.expect)
-            writer.write(key.bytes)
+            writer.write(Tag.expect, key)
             writer.write(after)
             writer.write(number)
         case .dequeue(let key):
-            writer.write(Tag.dequeue)
-            writer.write(key.bytes)
+            writer.write(Tag.dequeue, key)
         case .lease(let key, let milliseconds, let attemptLimit, let failures):
-            writer.write(Tag.lease)
-            writer.write(key.bytes)
+            writer.write(Tag.lease, key)
             writer.write(milliseconds)
             writer.write(attemptLimit)
             writer.write(failures.bytes)
         case .renewLease(let key, let number, let attempt, let milliseconds):
-            writer.write(Tag.renewLease)
-            writer.write(key.bytes)
+            writer.write(Tag.renewLease, key)
             writer.write(number)
             writer.write(attempt)
             writer.write(milliseconds)
@@ -184,6 +209,12 @@ extension DataTransaction {
             writer.write(Tag.feed)
             writer.write(id)
             action.write(to: &writer)
+        case .removeNamed(let key, let name):
+            writer.write(Tag.removeNamed, key)
+            writer.write(name) { name, writer in writer.write(name) }
+        case .skipVersions(let version):
+            writer.write(Tag.skipVersions)
+            writer.write(version)
         }
     }
 
@@ -235,8 +266,21 @@ extension DataTransaction {
             )
         case Tag.clear: .clear(space: try reader.readText(), buckets: try reader.readBuckets())
         case Tag.feed: .feed(try reader.read(), try FeedAction(from: &reader))
+        case Tag.removeNamed:
+            .removeNamed(
+                try reader.readKey(),
+                name: try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
+            )
+        case Tag.skipVersions: .skipVersions(to: try reader.read())
         default: throw .invalid("the kind of a change", offset: reader.position - 1)
         }
+    }
+}
+
+extension MessageWriter {
+    fileprivate mutating func write(_ tag: UInt8, _ key: DataKey) {
+        self.write(tag)
+        self.write(key.bytes)
     }
 }
 

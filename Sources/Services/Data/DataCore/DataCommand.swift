@@ -15,6 +15,9 @@ package enum DataCommand: Hashable, Sendable {
     ///
     /// Deadlines of entries up to `seen` begin to run: only of those the leader knows that they are older than its measurement.
     case tick(previous: UInt64, milliseconds: Int64, seen: UInt64)
+
+    /// A tick with the clocks of the voters. Since form 4.
+    case clockTick(ClockTick)
 }
 
 /// Reads and writes that count together, or not at all.
@@ -56,12 +59,19 @@ package struct DataTransaction: Hashable, Sendable {
         case clear(space: String, buckets: Range<Int>)
         /// Acts on the change feed with this identifier. Since form 3.
         case feed(UInt64, FeedAction)
+        /// Removes the items of a queue that have this ``NamedItem`` name, or any name if it is nil. Since form 4.
+        case removeNamed(DataKey, name: [UInt8]?)
+        /// Makes the versions of later transactions greater than this one. Since form 4.
+        case skipVersions(to: UInt64)
     }
 
     /// Names the request, so that it takes effect once however often it comes; nil: nobody repeats it.
     package var request: SessionRequest?
     package var reads: [Read]
     package var operations: [Operation]
+
+    /// Nil unless the transaction has lost several conflicts. Since form 4.
+    package var priority: Priority?
 
     package static let readsLimit = 4_096
 
@@ -122,6 +132,8 @@ package enum DataOutcome: Hashable, Sendable {
     /// Another tick came before.
     case stale
     case unreadable
+    /// Nothing was done, because another transaction has reserved a key. Logs retry it, so their callers never see this.
+    case deferred
 }
 
 /// An item of a queue, as somebody gets it.

@@ -12,6 +12,7 @@ extension DataOutcome {
         static let ticked: UInt8 = 7
         static let stale: UInt8 = 8
         static let unreadable: UInt8 = 9
+        static let deferred: UInt8 = 10
     }
 
     package var encoded: [UInt8] {
@@ -43,6 +44,7 @@ extension DataOutcome {
             writer.write(index)
         case .stale: writer.write(Tag.stale)
         case .unreadable: writer.write(Tag.unreadable)
+        case .deferred: writer.write(Tag.deferred)
         }
     }
 
@@ -73,6 +75,7 @@ extension DataOutcome {
         case Tag.ticked: self = .ticked(at: try reader.read())
         case Tag.stale: self = .stale
         case Tag.unreadable: self = .unreadable
+        case Tag.deferred: self = .deferred
         default: throw .invalid("an outcome", offset: reader.position - 1)
         }
     }

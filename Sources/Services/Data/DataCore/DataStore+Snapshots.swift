@@ -6,11 +6,16 @@ extension DataStore {
     /// The number that all parts with changes of feeds carry.
     private static let feedPart = DataKey.bucketCount + 1
 
+    /// The oldest form that can express the first part, so that older nodes can read it until a later command is applied.
+    private var headForm: UInt8 {
+        guard self.clock.isEmpty, self.reservations.isEmpty else { return DataCommand.clockForm }
+        return self.feeds.all.isEmpty ? DataCommand.form : DataCommand.feedForm
+    }
+
     package func part(_ number: Int) -> [UInt8]? {
         var writer = MessageWriter()
-        // Older nodes can read the snapshot of a store that has no feeds.
-        let hasFeeds = number >= Self.feedPart || number == 0 && !self.feeds.all.isEmpty
-        writer.write(hasFeeds ? DataCommand.feedForm : DataCommand.form)
+        let form = number == 0 ? self.headForm : number < Self.feedPart ? DataCommand.form : DataCommand.feedForm
+        writer.write(form)
         writer.write(UInt16(min(number, Self.feedPart)))
         guard number < Self.feedPart else {
             return self.feeds.write(part: number - Self.feedPart, to: &writer) ? writer.bytes : nil
@@ -20,7 +25,11 @@ extension DataStore {
             writer.write(self.lastTick)
             writer.write(self.changes.newest)
             self.sessions.write(to: &writer)
-            if hasFeeds { self.feeds.write(to: &writer) }
+            if form >= DataCommand.feedForm { self.feeds.write(to: &writer) }
+            if form >= DataCommand.clockForm {
+                self.clock.write(to: &writer)
+                self.reservations.write(to: &writer)
+            }
         } else {
             self.buckets[number - 1].write(to: &writer)
         }
@@ -31,15 +40,21 @@ extension DataStore {
         var reader = MessageReader(Array(part))
         do throws(MessageError) {
             let form = try reader.read(UInt8.self)
-            guard form == DataCommand.form || form == DataCommand.feedForm else { return false }
             let number = Int(try reader.read(UInt16.self))
+            guard
+                form == DataCommand.form || form == DataCommand.feedForm || form == DataCommand.clockForm && number == 0
+            else { return false }
             if number == 0 {
                 self.time = Int64(try reader.readCount(limit: Int(Timetable.end)))
                 self.lastTick = try reader.read()
                 self.changes = RecentChanges(after: UInt64(try reader.readCount(limit: Stamp.indexLimit)))
                 self.history = MapHistory(after: self.changes.newest)
                 self.sessions = try DataSessions(from: &reader)
-                if form == DataCommand.feedForm { self.feeds = try ChangeFeeds(from: &reader) }
+                if form >= DataCommand.feedForm { self.feeds = try ChangeFeeds(from: &reader) }
+                if form >= DataCommand.clockForm {
+                    self.clock = try StoreClock(from: &reader)
+                    self.reservations = try Reservations(from: &reader)
+                }
             } else if form == DataCommand.feedForm {
                 guard number == Self.feedPart else { return false }
                 try self.feeds.restorePart(from: &reader)

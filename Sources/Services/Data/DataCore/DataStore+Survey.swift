@@ -16,6 +16,9 @@ package struct QueueExtent: Hashable, Sendable {
 
     package var count: Int { self.freeCount + self.heldCount + self.delayedCount }
 
+    /// The items that are due, which excludes timers that have not fired.
+    package var waitingCount: Int { self.freeCount + self.heldCount }
+
     package init() {}
 }
 
@@ -79,6 +82,11 @@ extension DataStore {
     /// The queues of a space with the numbers of their items, in no certain order.
     package func queueSizes(in space: String) -> [(queue: DataKey, count: Int)] {
         self.buckets.flatMap { $0.shards[space]?.queues.map { ($0.key, $0.value.count) } ?? [] }
+    }
+
+    /// The queues of a space with their numbers of free, held and delayed items, in no certain order.
+    package func extents(in space: String) -> [(queue: DataKey, extent: QueueExtent)] {
+        self.buckets.flatMap { $0.shards[space]?.queues.map { ($0.key, $0.value.extent) } ?? [] }
     }
 
     /// What a bucket has of one kind, by space and key, and items in their order.

@@ -1,7 +1,12 @@
 /// What a ``DataTransaction`` does.
 extension DataStore {
     mutating func commit(_ transaction: DataTransaction, at index: UInt64) -> DataOutcome {
-        if let refusal = self.refusal(of: transaction) { return refusal }
+        let outcome = self.refusal(of: transaction) ?? self.applyOperations(of: transaction, at: index)
+        self.reservations.update(for: transaction, after: outcome, at: index)
+        return outcome
+    }
+
+    private mutating func applyOperations(of transaction: DataTransaction, at index: UInt64) -> DataOutcome {
         var items: [QueueItem?] = []
         for (place, operation) in transaction.operations.enumerated() {
             let stamp = Stamp(index: index, change: place)
@@ -28,6 +33,10 @@ extension DataStore {
                 items.append(self.lease(key, milliseconds, attemptLimit, failures, stamp))
             case .clear(let space, let buckets): self.clear(space, buckets)
             case .feed(let id, let action): self.feeds.perform(action, on: id, in: self.buckets, at: index)
+            case .removeNamed(let key, let name):
+                let numbers = self.buckets[key.bucket].shards[key.space]?.queues[key]?.numbers(named: name)
+                for number in numbers ?? [] { _ = self.take(from: key) { $0.cancel(number) } }
+            case .skipVersions(let version): self.skipVersions(to: version)
             }
         }
         return .done(version: index, items: items)
@@ -52,9 +61,10 @@ extension DataStore {
                 guard (self.items(of: key, after: after, limit: 1).first?.number ?? 0) == number else {
                     return .missing(operation: place)
                 }
-            case .remove, .renew, .renewLease, .dequeue, .lease, .clear, .feed: continue
+            case .remove, .renew, .renewLease, .dequeue, .lease, .clear, .feed, .removeNamed, .skipVersions: continue
             }
         }
+        if !self.reservations.isEmpty, self.reservations.blocks(transaction) { return .deferred }
         let quota = taken.isEmpty ? self.quota : self.quota.withReserve
         // Far from any limit nobody needs to know what it frees.
         guard self.byteCount + addedBytes > min(quota.spaceBytes, quota.storeBytes) else { return nil }
@@ -72,7 +82,8 @@ extension DataStore {
             case .take(let key, let number, let attempt):
                 growth[key.space, default: 0] -=
                     self.item(number, attempt: attempt, of: key).map { Self.cost(key, $0.content) } ?? 0
-            case .expect, .remove, .renew, .renewLease, .dequeue, .lease, .clear, .feed: continue
+            case .expect, .remove, .renew, .renewLease, .dequeue, .lease, .clear, .feed, .removeNamed, .skipVersions:
+                continue
             }
         }
         let isFull = growth.contains { space, bytes in

@@ -56,11 +56,16 @@ package struct DataStore: StateMachine {
     private(set) var timedBuckets: Set<Int> = []
     var sessions = DataSessions()
     var feeds = ChangeFeeds()
+    var clock = StoreClock()
+    var reservations = Reservations()
+
+    /// Whether the entry that is being applied has set a deadline.
+    private var hasNewDeadline = false
 
     /// The same in all replicas.
     var quota = Quota()
 
-    /// Milliseconds for which the log was led, and the last entry that said so.
+    /// The milliseconds that have passed according to the ticks of the log, and the version of the last tick.
     package internal(set) var time: Int64 = 0
     package internal(set) var lastTick: UInt64 = 0
 
@@ -76,8 +81,14 @@ package struct DataStore: StateMachine {
 
     package mutating func apply(_ bytes: [UInt8], at index: LogIndex) throws(UnreadableCommand) -> [UInt8] {
         try UnreadableCommand.check(bytes, newest: DataCommand.newestForm)
-        guard let commands = DataBatch.parts(of: bytes) else { return self.perform(bytes, in: index) }
-        return DataBatch.encoding(of: commands.map { self.perform($0, in: index) })
+        guard let batch = DataBatch(bytes) else { return self.perform(bytes, in: index) }
+        let before = self.changes.newest
+        self.hasNewDeadline = false
+        let outcomes = batch.commands.map { self.perform($0, in: index) }
+        if self.hasNewDeadline, let reading = batch.clock {
+            self.clock.record(reading, for: (before + 1)...self.changes.newest)
+        }
+        return DataBatch.encoding(of: outcomes)
     }
 
     private mutating func perform(_ bytes: [UInt8], in entry: LogIndex) -> [UInt8] {
@@ -93,7 +104,7 @@ package struct DataStore: StateMachine {
             guard let request = transaction.request else { return self.commit(transaction, at: index) }
             if let known = self.sessions.outcome(of: request) { return known }
             let outcome = self.commit(transaction, at: index)
-            self.sessions.remember(outcome, of: request)
+            if outcome != .deferred { self.sessions.remember(outcome, of: request) }
             return outcome
         case .openSession(let birth, let milliseconds):
             return self.sessions.open(birth, milliseconds: milliseconds, at: index)
@@ -102,7 +113,16 @@ package struct DataStore: StateMachine {
         case .tick(let previous, let milliseconds, let seen):
             guard previous == self.lastTick else { return .stale }
             self.lastTick = index
-            return self.tick(milliseconds, seen: seen, at: index)
+            self.time += min(max(milliseconds, 0), Timetable.longest)
+            return self.expire(seen: seen, at: index)
+        case .clockTick(let tick):
+            guard tick.previous == self.lastTick else { return .stale }
+            self.lastTick = index
+            let before = self.time
+            self.time = max(before, self.clock.time(after: tick, from: before))
+            let starts = self.clock.apply(tick, from: before, to: self.time)
+            defer { if tick.milliseconds == nil { self.skipVersions(forDowntime: self.time - before) } }
+            return self.expire(seen: tick.seen, starts: starts, at: index)
         }
     }
 
@@ -122,6 +142,10 @@ package struct DataStore: StateMachine {
     /// Whether a queue has items that nobody holds.
     package func hasItems(_ queue: DataKey) -> Bool {
         self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.ready.isEmpty == false
+    }
+
+    package func hasItem(named name: [UInt8], in queue: DataKey) -> Bool {
+        self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.numbers(named: name).isEmpty == false
     }
 
     /// Whether an item may still be with whoever got it at this attempt: false where others have it, or have done it.
@@ -155,23 +179,29 @@ package struct DataStore: StateMachine {
 
     // MARK: Time
 
+    /// Whether the log contains clocks, which implies that all members can read them.
+    package var usesClocks: Bool { !self.clock.isEmpty }
+
     /// Whether the leader shall say that time has passed, `elapsed` milliseconds since the last tick.
     package func needsTick(after elapsed: Int64) -> Bool {
         if self.sessions.timetable.needsTick(at: self.time + elapsed) { return true }
+        if self.reservations.needsTick(at: self.time + elapsed) { return true }
         return self.timedBuckets.contains { self.buckets[$0].timetable.needsTick(at: self.time + elapsed) }
     }
 
     /// Whether something ends, or comes, by time alone.
     package var hasDeadlines: Bool {
         self.timedBuckets.contains { !self.buckets[$0].timetable.isEmpty } || !self.sessions.timetable.isEmpty
+            || !self.reservations.isEmpty
     }
 
-    private mutating func tick(_ milliseconds: Int64, seen: UInt64, at index: UInt64) -> DataOutcome {
-        self.time += min(max(milliseconds, 0), Timetable.longest)
+    /// Starts the deadlines that a tick has seen, and applies those that have passed.
+    private mutating func expire(seen: UInt64, starts: [StoreClock.Start] = [], at index: UInt64) -> DataOutcome {
+        self.reservations.expire(seen: seen, now: self.time)
         self.sessions.expire(seen: seen, now: self.time)
         var changes = 0
         for place in self.timedBuckets.sorted() {
-            self.buckets[place].timetable.start(through: seen, now: self.time)
+            self.buckets[place].timetable.start(through: seen, now: self.time, earlier: starts)
             while changes < Self.dueLimit, let due = self.buckets[place].timetable.takeDue(now: self.time) {
                 switch due {
                 case .row(let key): self.remove(key)
@@ -236,6 +266,7 @@ package struct DataStore: StateMachine {
         }
         self.buckets[bucket].timetable.set(place, after: milliseconds, stamp: stamp)
         self.timedBuckets.insert(bucket)
+        self.hasNewDeadline = true
     }
 
     mutating func restore(_ bucket: Bucket, at place: Int) {

@@ -11,6 +11,9 @@ struct ItemQueue: Sendable {
     /// Those that come later.
     private(set) var delayed: [UInt64: [UInt8]] = [:]
 
+    /// The numbers of the free and delayed items that are a ``NamedItem``, by name; derived from their contents.
+    private var named: [[UInt8]: Set<UInt64>] = [:]
+
     var isEmpty: Bool { self.ready.isEmpty && self.held.isEmpty && self.delayed.isEmpty }
 
     /// An item that was given out as often as `attempt` says, and to nobody else since.
@@ -49,20 +52,29 @@ struct ItemQueue: Sendable {
     }
 
     /// Brings an item of another queue in, at the place of its number.
-    mutating func insert(_ item: QueueItem) { self.ready.insert(item, at: self.position(from: item.number)) }
+    mutating func insert(_ item: QueueItem) {
+        self.index(item.content, item.number)
+        self.ready.insert(item, at: self.position(from: item.number))
+    }
 
     /// `item`: Its number is larger than all before.
-    mutating func append(_ item: QueueItem) { self.ready.append(item) }
+    mutating func append(_ item: QueueItem) {
+        self.index(item.content, item.number)
+        self.ready.append(item)
+    }
 
-    mutating func delay(_ content: [UInt8], number: UInt64) { self.delayed[number] = content }
+    mutating func delay(_ content: [UInt8], number: UInt64) {
+        self.index(content, number)
+        self.delayed[number] = content
+    }
 
     /// - Returns: Nil where it isn't there.
     mutating func remove(_ number: UInt64) -> QueueItem? {
         if let item = self.held.removeValue(forKey: number) { return item }
-        return self.place(of: number).map { self.ready.remove(at: $0) }
+        return self.unindex(self.place(of: number).map { self.ready.remove(at: $0) })
     }
 
-    mutating func removeFirst() -> QueueItem? { self.ready.popFirst() }
+    mutating func removeFirst() -> QueueItem? { self.unindex(self.ready.popFirst()) }
 
     mutating func hold(_ item: QueueItem) { self.held[item.number] = item }
 
@@ -71,11 +83,38 @@ struct ItemQueue: Sendable {
     /// - Returns: Whether there was one.
     mutating func release(_ number: UInt64, as next: UInt64) -> Bool {
         if let item = self.held.removeValue(forKey: number) {
-            self.ready.insert(item, at: self.position(from: number))
+            self.insert(item)
             return true
         }
-        guard let content = self.delayed.removeValue(forKey: number) else { return false }
-        self.ready.append(QueueItem(number: next, content: content, attempt: 0))
+        guard let item = self.removeDelayed(number) else { return false }
+        self.append(QueueItem(number: next, content: item.content, attempt: 0))
         return true
+    }
+
+    private mutating func removeDelayed(_ number: UInt64) -> QueueItem? {
+        let content = self.delayed.removeValue(forKey: number)
+        return self.unindex(content.map { QueueItem(number: number, content: $0, attempt: 0) })
+    }
+
+    // MARK: Named items
+
+    /// Returns the numbers of the items with this name, or with any name if it is nil, in ascending order.
+    func numbers(named name: [UInt8]?) -> [UInt64] {
+        guard let name else { return self.named.values.joined().sorted() }
+        return self.named[name]?.sorted() ?? []
+    }
+
+    /// Removes an item, whether it is free or delayed.
+    mutating func cancel(_ number: UInt64) -> QueueItem? { self.removeDelayed(number) ?? self.remove(number) }
+
+    private mutating func index(_ content: [UInt8], _ number: UInt64) {
+        if let name = NamedItem.parts(of: content)?.name { self.named[name, default: []].insert(number) }
+    }
+
+    private mutating func unindex(_ item: QueueItem?) -> QueueItem? {
+        guard !self.named.isEmpty, let item, let name = NamedItem.parts(of: item.content)?.name else { return item }
+        self.named[name]?.remove(item.number)
+        if self.named[name]?.isEmpty == true { self.named[name] = nil }
+        return item
     }
 }

@@ -2,8 +2,8 @@ internal import HeapModule
 
 /// When rows, items and sessions are due, in milliseconds of the time of the ``DataStore``.
 ///
-/// A deadline begins to run at the first tick whose leader knew of it. So it is never early: not by the clock of a machine, and not by
-/// what was on its way.
+/// A deadline starts at the first tick whose leader knew of it, so it is never early. If the leader was lost before that tick, it
+/// starts at the time of its proposal.
 struct Timetable: Sendable {
     enum Place: Hashable, Sendable {
         case row(DataKey)
@@ -69,12 +69,13 @@ struct Timetable: Sendable {
 
     mutating func remove(_ place: Place) { self.deadlines[place] = nil }
 
-    /// Has those run that were set by an entry up to this index.
-    mutating func start(through index: UInt64, now: Int64) {
+    /// Starts the deadlines that were set up to this index: now, unless `earlier` has their start.
+    mutating func start(through index: UInt64, now: Int64, earlier: [StoreClock.Start] = []) {
         let count = self.waiting.firstIndex { $0.deadline.stamp.index > index } ?? self.waiting.count
         for entry in self.waiting[..<count] where self.deadlines[entry.place] == entry.deadline {
+            let start = earlier.first { $0.versions.contains(entry.deadline.stamp.index) }?.time ?? now
             let deadline = Deadline(
-                milliseconds: now + entry.deadline.milliseconds,
+                milliseconds: start + entry.deadline.milliseconds,
                 stamp: entry.deadline.stamp,
                 isRunning: true
             )

@@ -56,7 +56,8 @@ extension DataTransaction.Operation {
         switch self {
         case .set(let key, let content, _), .replace(let key, let content), .append(let key, let content, _):
             DataStore.cost(key, content)
-        case .remove, .renew, .renewLease, .take, .expect, .dequeue, .lease, .clear, .feed: 0
+        case .remove, .renew, .renewLease, .take, .expect, .dequeue, .lease, .clear, .feed, .removeNamed, .skipVersions:
+            0
         }
     }
 }

@@ -2,7 +2,9 @@ internal import ClusterCore
 package import ClusterService
 internal import CoreTypes
 package import DataCore
+internal import Environment
 internal import Synchronization
+internal import WireFormat
 
 /// The exact data of a cluster, as one of its nodes has them.
 ///
@@ -11,6 +13,8 @@ package final class ClusterDataLog: DataLog, NodeService {
     private struct State {
         var followers: [any DataFollower] = []
         var time = LedTime()
+        var deferred = DeferredWrites<Proposed>()
+        var isStopped = false
 
         /// Whether this node has lost touch with whoever leads.
         var isCutOff = false
@@ -33,6 +37,16 @@ package final class ClusterDataLog: DataLog, NodeService {
     private struct Proposed: Sendable {
         let command: [UInt8]
         let give: @Sendable (Result<DataOutcome, ClusterError>) -> Void
+
+        /// Refuses the request and returns nil if an older form cannot express it.
+        func downgraded(toForm form: UInt8) -> Proposed? {
+            if let command = DataCommand.downgrade(self.command, toForm: form) {
+                return Proposed(command: command, give: self.give)
+            }
+            let needsFeeds = DataCommand.downgrade(self.command, toForm: DataCommand.feedForm) != nil
+            self.give(.failure(needsFeeds ? ClusterDataLog.feedRefusal : ClusterDataLog.timerRefusal))
+            return nil
+        }
     }
 
     private static let group = ".data"
@@ -90,26 +104,63 @@ package final class ClusterDataLog: DataLog, NodeService {
         "can't retain the changes of a map or renew a lease while a node runs an older version: upgrade all nodes"
     )
 
+    static let timerRefusal = ClusterError.refused(
+        "can't use named timers while a node runs an older version: upgrade all nodes"
+    )
+
+    /// The newest form of commands that all members read; a node that is alone need not wait for its directory to say so.
+    private static func form(on node: isolated ClusterNode) -> UInt8 {
+        guard !node.configuration.isAlone else { return DataCommand.newestForm }
+        return max(DataCommand.form, UInt8(clamping: node.version(of: .data)))
+    }
+
     /// In as few entries as hold them.
     private func propose(_ round: [Proposed], _ node: isolated ClusterNode) {
-        var left = round[...]
-        let version = node.version(of: .data)
-        let isOld = version == Int(DataCommand.form)
-        if version < DataCommand.feedForm {
-            let needsFeeds = { (request: Proposed) in request.command.first == DataCommand.feedForm }
-            for request in round where needsFeeds(request) { request.give(.failure(Self.feedRefusal)) }
-            left.removeAll(where: needsFeeds)
-        }
+        let form = Self.form(on: node)
+        var left = form >= DataCommand.newestForm ? round[...] : round.compactMap { $0.downgraded(toForm: form) }[...]
         while !left.isEmpty {
             var batch = DataBatch()
-            let requests = left.prefix { batch.add(isOld ? DataCommand.inFirstForm($0.command) : $0.command) }
+            if form >= DataCommand.clockForm { batch.clock = Self.clock(of: node) }
+            let requests = left.prefix { batch.add($0.command) }
             left = left.dropFirst(requests.count)
             node.call(.command(batch.encoded), group: Self.group) { [batch] result in
                 let outcomes = result.map { batch.outcomes(in: $0) }
-                for (place, request) in requests.enumerated() { request.give(outcomes.map { $0[place] }) }
+                for (place, request) in requests.enumerated() {
+                    let outcome = outcomes.map { $0[place] }
+                    if case .success(.deferred) = outcome { self.postpone(request) } else { request.give(outcome) }
+                }
                 self.showSoon()
             }
         }
+    }
+
+    // MARK: Deferred transactions
+
+    private var milliseconds: Int64 { Int64(self.now / .milliseconds(1)) }
+
+    private func postpone(_ request: Proposed) {
+        guard case .transact(let transaction)? = DataCommand(request.command) else {
+            return request.give(.success(.unreadable))
+        }
+        let now = self.milliseconds
+        let isKept = self.state.withLock { !$0.isStopped && $0.deferred.add(request, for: transaction, at: now) }
+        if !isKept { request.give(.failure(.overloaded)) }
+    }
+
+    /// Submits the deferred transactions again whose reservations have ended.
+    private func retryDeferred(in store: DataStore?) {
+        let due = self.state.withLock {
+            $0.deferred.isEmpty ? [] : $0.deferred.takeDue(in: store, at: self.milliseconds)
+        }
+        if !due.isEmpty { self.add(due) }
+    }
+
+    package func stop() {
+        let waiting = self.state.withLock { state in
+            state.isStopped = true
+            return state.deferred.takeAll()
+        }
+        for request in waiting { request.give(.failure(.unavailable(group: Self.group))) }
     }
 
     /// Outcomes come together: those of a round are followed by one look.
@@ -187,6 +238,7 @@ package final class ClusterDataLog: DataLog, NodeService {
             return state.followers
         }
         self.show(group, to: followers)
+        self.retryDeferred(in: group.state as? DataStore)
     }
 
     package func changed(_ members: [ClusterMember]) {
@@ -217,22 +269,65 @@ package final class ClusterDataLog: DataLog, NodeService {
         for follower in followers { follower.changed(store, places) }
     }
 
-    /// Lets the time of the data pass, where this node leads them.
+    // MARK: Time
+
+    /// The question for a node's clock; no survey of actors is a single byte.
+    private static let clockQuestion: [UInt8] = [0xFE]
+    private static let clockTimeoutMilliseconds: Int64 = 2_000
+
+    private static func clock(of node: isolated ClusterNode) -> ClockReading {
+        ClockReading(node: node.id.node, clock: node.configuration.clock.millisecondsSince1970)
+    }
+
+    /// Answers the leader's question for this node's clock, and returns nil for any other question.
+    package func clock(for question: [UInt8]) -> [UInt8]? {
+        guard question == Self.clockQuestion else { return nil }
+        var writer = MessageWriter()
+        writer.write(self.node.configuration.clock.millisecondsSince1970)
+        return writer.bytes
+    }
+
+    /// A new leader serves no request until it has applied the deadlines that passed in the meantime.
+    package func admits(_ request: GroupRequest, at now: Int64) -> Bool {
+        if self.state.withLock({ $0.time.isCurrent(at: now) }) { return true }
+        guard case .command(let bytes) = request else { return false }
+        return DataCommand.isTick(bytes)
+    }
+
+    /// Advances the time of the store, if this node is the leader.
     package func ticked(_ node: isolated ClusterNode) {
-        guard let view = node.view(of: Self.group), let store = view.state as? DataStore else { return }
-        let now = node.now
-        let tick = self.state.withLock { state in
+        guard let view = node.view(of: Self.group), let store = view.state as? DataStore else {
+            return self.retryDeferred(in: nil)
+        }
+        self.retryDeferred(in: store)
+        let (now, usesClocks) = (node.now, Self.form(on: node) >= DataCommand.clockForm)
+        let voters = LedTime.Voters(view.allVoters.map(\.node), own: Self.clock(of: node), usesClocks: usesClocks)
+        let (tick, polls) = self.state.withLock { state in
             state.figures = Figures(
                 byteCount: store.byteCount,
                 spaceCount: store.bytes.count,
                 milliseconds: store.time
             )
-            return state.time.look(at: store, isLeader: view.isLeader, now: now)
+            let tick = state.time.look(at: store, isLeader: view.isLeader, now: now, among: voters)
+            return (tick, (usesClocks || store.usesClocks) && state.time.beginPoll(at: now))
         }
+        for voter in view.allVoters where polls && voter != view.itself { self.askClock(of: voter, node) }
         guard let tick else { return }
         node.call(.command(tick.encoded), group: Self.group) { result in
             let outcome = (try? result.get()).flatMap { DataOutcome($0) }
             self.state.withLock { $0.time.ended(outcome) }
+        }
+    }
+
+    private func askClock(of voter: ReplicaID, _ node: isolated ClusterNode) {
+        let askedAt = node.now
+        node.ask(Self.clockQuestion, of: voter, .data, milliseconds: Self.clockTimeoutMilliseconds) { result in
+            var reader = MessageReader((try? result.get()) ?? [])
+            guard let clock = try? reader.read(Int64.self) else { return }
+            self.node.post { node in
+                let now = node.now
+                self.state.withLock { $0.time.record(clock: clock, of: voter.node, askedAt: askedAt, answeredAt: now) }
+            }
         }
     }
 
@@ -242,7 +337,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         metrics.add("data_spaces", "Maps, queues, locks and programs with actors.", .gauge, [("", figures.spaceCount)])
         metrics.add(
             "data_led_seconds_total",
-            "The time of the data: it passes while somebody leads them.",
+            "The time of the store, by which entries expire and timers fire.",
             .counter,
             [("", Double(figures.milliseconds) / 1_000)]
         )

@@ -166,7 +166,8 @@ package final class JournalWriter: Sendable {
     ) throws(EvaluationError.Code) -> DataOutcome {
         try self.wait(calls) { !$0.isWriting }
         let rest = self.state.withLock { $0.backlog.first }
-        let all = DataTransaction(reads: work.reads, operations: work.operations + (rest?.operations ?? []))
+        var all = work
+        all.operations += rest?.operations ?? []
         let outcome = try self.write(all, noting: (rest?.notes ?? []) + notes, by: calls)
         if case .done = outcome, let written = self.state.withLock({ $0.backlog.takeFirst() }) {
             self.bytes.subtract(Self.cost(of: written.operations), ordering: .sequentiallyConsistent)

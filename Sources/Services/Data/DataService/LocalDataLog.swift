@@ -13,6 +13,7 @@ package final class LocalDataLog: DataLog {
         var store = DataStore()
         var index: UInt64 = 0
         var time = LedTime()
+        var deferred = DeferredWrites<DataRequest>()
         var followers: [any DataFollower] = []
 
         /// Whether the thread for time looks at the store again by itself.
@@ -21,6 +22,7 @@ package final class LocalDataLog: DataLog {
     }
 
     private static let places = DataPlaces(itself: ReplicaID(node: 1), all: [ReplicaID(node: 1)])
+    private static let closed = ClusterError.refused("can't write: the program is ending")
     private static let tickMilliseconds: Int64 = 5
 
     private let clock: any MonotonicClock
@@ -40,16 +42,18 @@ package final class LocalDataLog: DataLog {
 
     /// Ends the thread; time stands still from now on.
     package func close() {
-        self.state.withLock { $0.isClosed = true }
+        self.state.withLock { state in
+            state.isClosed = true
+            for request in state.deferred.takeAll() { request.give(.failure(Self.closed)) }
+        }
         self.timer.signal()
         self.timekeeper.withLock { $0 = nil }
     }
 
     package func commit(_ requests: [DataRequest]) {
         let startsTimer = self.state.withLock { state in
-            for request in requests {
-                request.give(.success(Self.perform(.transact(request.transaction), &state)))
-            }
+            Self.perform(requests, &state)
+            Self.retryDeferred(&state)
             Self.tellFollowers(&state)
             defer { state.isTiming = state.isTiming || state.store.hasDeadlines }
             return !state.isTiming && state.store.hasDeadlines
@@ -81,6 +85,28 @@ package final class LocalDataLog: DataLog {
         return state.store.perform(command, at: state.index)
     }
 
+    private static func perform(_ requests: [DataRequest], _ state: inout State) {
+        for request in requests {
+            let outcome = self.perform(.transact(request.transaction), &state)
+            if outcome != .deferred {
+                request.give(.success(outcome))
+            } else if state.isClosed {
+                request.give(.failure(self.closed))
+            } else if !state.deferred.add(request, for: request.transaction, at: state.store.time) {
+                request.give(.failure(.overloaded))
+            }
+        }
+    }
+
+    /// A deferred transaction may hold a reservation itself, and release others when it commits.
+    private static func retryDeferred(_ state: inout State) {
+        while !state.deferred.isEmpty {
+            let due = state.deferred.takeDue(in: state.store, at: state.store.time)
+            guard !due.isEmpty else { return }
+            self.perform(due, &state)
+        }
+    }
+
     private static func tellFollowers(_ state: inout State) {
         for follower in state.followers { follower.changed(state.store, self.places) }
     }
@@ -93,6 +119,7 @@ package final class LocalDataLog: DataLog {
             let isTiming = self.state.withLock { state in
                 if let tick = state.time.look(at: state.store, isLeader: true, now: now) {
                     state.time.ended(Self.perform(tick, &state))
+                    Self.retryDeferred(&state)
                     Self.tellFollowers(&state)
                 }
                 state.isTiming = state.store.hasDeadlines

@@ -39,6 +39,7 @@ package final class StoredDataLog: DataLog {
 
     /// Ends it: what was committed is on disk.
     package func close() {
+        self.log.stop()
         let ended = Awaited<Void>()
         // tidy:allow bridges to a thread that waits
         Task { [node] in

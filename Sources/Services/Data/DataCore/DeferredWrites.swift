@@ -1,0 +1,42 @@
+/// The transactions that a reservation has deferred, until their log submits them again.
+package struct DeferredWrites<Request: Sendable>: Sendable {
+    private struct Entry: Sendable {
+        let request: Request
+        let transaction: DataTransaction
+        let deferredAt: Int64
+    }
+
+    private var entries: [Entry] = []
+
+    /// Further transactions fail as overloaded.
+    private static var countLimit: Int { 16_384 }
+
+    /// The local copy of the store may be outdated, so no transaction waits longer between two attempts.
+    private static var retryMilliseconds: Int64 { 1_000 }
+    private static var blindRetryMilliseconds: Int64 { 50 }
+
+    package init() {}
+
+    package var isEmpty: Bool { self.entries.isEmpty }
+
+    /// Returns false if the limit has been reached.
+    package mutating func add(_ request: Request, for transaction: DataTransaction, at now: Int64) -> Bool {
+        guard self.entries.count < Self.countLimit else { return false }
+        self.entries.append(Entry(request: request, transaction: transaction, deferredAt: now))
+        return true
+    }
+
+    /// Removes the requests that should be submitted again, in their order; `store` is nil if this process has no copy.
+    package mutating func takeDue(in store: DataStore?, at now: Int64) -> [Request] {
+        var due: [Request] = []
+        let interval = store == nil ? Self.blindRetryMilliseconds : Self.retryMilliseconds
+        self.entries.removeAll { entry in
+            let isDue = now - entry.deferredAt >= interval || store?.reservations.blocks(entry.transaction) == false
+            if isDue { due.append(entry.request) }
+            return isDue
+        }
+        return due
+    }
+
+    package mutating func takeAll() -> [Request] { exchange(&self.entries, with: []).map(\.request) }
+}

@@ -1,0 +1,130 @@
+internal import WireFormat
+
+/// Relates the time of a ``DataStore`` to the wall clocks of its voters (`docs/decisions/0102-deadlines-use-the-median-clock.md`).
+///
+/// It compares each clock only with that clock's earlier readings, so a constant error has no effect. It is replicated state.
+struct StoreClock: Sendable {
+    /// The difference between a node's clock and the time of the store, at the node's last reading.
+    private struct Offset: Sendable {
+        var earliest: Int64
+        var latest: Int64
+
+        /// How far the clock has been set back. A later step forward by as much is a correction, and not elapsed time.
+        var setback: Int64 = 0
+    }
+
+    /// The clock of the node that proposed some versions, whose deadlines have not started yet.
+    private struct Proposal: Sendable {
+        let versions: ClosedRange<UInt64>
+        let reading: ClockReading
+    }
+
+    /// The time at which the deadlines of some versions start.
+    typealias Start = (versions: ClosedRange<UInt64>, time: Int64)
+
+    private var offsets: [UInt32: Offset] = [:]
+    private var proposals: [Proposal] = []
+
+    /// Smaller differences are measurement errors, and not steps of a clock.
+    private static let toleranceMilliseconds: Int64 = 1_000
+
+    /// The deadlines of further proposals start at the next tick.
+    private static let proposalsLimit = 256
+
+    /// Whether a command of ``DataCommand/clockForm`` has left any state here.
+    var isEmpty: Bool { self.offsets.isEmpty && self.proposals.isEmpty }
+
+    func knows(_ node: UInt32) -> Bool { self.offsets[node] != nil }
+
+    /// Returns the time after a tick: the latest that the leader's measurement or a majority of the clocks confirms.
+    func time(after tick: ClockTick, from time: Int64) -> Int64 {
+        let measured = Self.measured(by: tick, from: time)
+        let estimates = tick.readings.compactMap { reading in
+            self.offsets[reading.node].map { offset in
+                let estimate = reading.earliest - offset.latest
+                return Self.isCorrected(offset, estimate, measured) ? estimate - offset.setback : estimate
+            }
+        }
+        let confirmed = estimates.sorted(by: >).dropFirst(tick.majority - 1).first ?? measured
+        return min(max(measured, confirmed), time + Timetable.longest, Timetable.end - Timetable.longest)
+    }
+
+    private static func measured(by tick: ClockTick, from time: Int64) -> Int64 {
+        time + min(max(tick.milliseconds ?? 0, 0), Timetable.longest)
+    }
+
+    private static func isCorrected(_ offset: Offset, _ estimate: Int64, _ measured: Int64) -> Bool {
+        offset.setback > 0
+            && estimate - measured >= max(offset.setback - self.toleranceMilliseconds, offset.setback / 2)
+    }
+
+    /// Applies a tick that moves the store from `before` to `now`.
+    ///
+    /// - Returns: The starts of the deadlines that an earlier leader left unstarted.
+    mutating func apply(_ tick: ClockTick, from before: Int64, to now: Int64) -> [Start] {
+        let earlier = self.offsets
+        // Absent clocks must stay a minority. Otherwise they could add time later, and end new deadlines early.
+        if tick.readings.count < tick.majority || earlier.count + tick.readings.count > 2 * ClockTick.readingsLimit {
+            self.offsets = [:]
+        }
+        let measured = Self.measured(by: tick, from: before)
+        for reading in tick.readings {
+            var offset = Offset(earliest: reading.earliest - now, latest: reading.latest - now)
+            if let old = earlier[reading.node] {
+                offset.setback = Self.isCorrected(old, reading.earliest - old.latest, measured) ? 0 : old.setback
+                let step = old.earliest - offset.latest
+                if step > Self.toleranceMilliseconds { offset.setback = min(offset.setback + step, Timetable.longest) }
+            }
+            self.offsets[reading.node] = offset
+        }
+        defer { self.proposals.removeAll { $0.versions.upperBound <= tick.seen } }
+        guard tick.milliseconds == nil else { return [] }
+        return self.proposals.map { proposal in
+            // If the proposer's clock has stepped, the later of the two estimates is the safe one.
+            let offset = [earlier, self.offsets].compactMap { $0[proposal.reading.node]?.earliest }.min()
+            return (proposal.versions, offset.map { min(max(proposal.reading.latest - $0, before), now) } ?? now)
+        }
+    }
+
+    /// Records when some versions that have set deadlines were proposed, in case the leader is lost before its next tick.
+    mutating func record(_ reading: ClockReading, for versions: ClosedRange<UInt64>) {
+        guard self.proposals.count < Self.proposalsLimit else { return }
+        self.proposals.append(Proposal(versions: versions, reading: reading))
+    }
+}
+
+extension StoreClock {
+    func write(to writer: inout MessageWriter) {
+        writer.write(self.offsets.sorted { $0.key < $1.key }) { entry, writer in
+            writer.write(entry.key)
+            for number in [entry.value.earliest, entry.value.latest, entry.value.setback] { writer.write(number) }
+        }
+        writer.write(self.proposals) { proposal, writer in
+            writer.write(proposal.versions.lowerBound)
+            writer.write(proposal.versions.upperBound)
+            proposal.reading.write(to: &writer)
+        }
+    }
+
+    init(from reader: inout MessageReader) throws(MessageError) {
+        let offsets = try reader.readArray { reader throws(MessageError) in
+            let node = try reader.read(UInt32.self)
+            let offset = Offset(
+                earliest: try reader.read(),
+                latest: try reader.read(),
+                setback: Int64(try reader.readCount(limit: Int(Timetable.longest)))
+            )
+            let range = -Timetable.end...ClockReading.range.upperBound
+            guard range.contains(offset.earliest), range.contains(offset.latest) else {
+                throw .invalid("the offset of a clock", offset: reader.position)
+            }
+            return (node, offset)
+        }
+        self.offsets = Dictionary(offsets) { first, _ in first }
+        self.proposals = try reader.readArray { reader throws(MessageError) in
+            let (first, last) = (try reader.read(UInt64.self), try reader.read(UInt64.self))
+            guard first <= last else { throw .invalid("the versions of a proposal", offset: reader.position) }
+            return Proposal(versions: first...last, reading: try ClockReading(from: &reader))
+        }
+    }
+}
