@@ -281,7 +281,7 @@ import Testing
         let itself = ActorAddress(program: "test.fl", type: "price", textKey: "x")
         let moment = ActorMoment(millisecondsSince1970: 5, seed: 9)
         let state = try machine.initialState(of: 0, for: itself, at: moment)
-        let upgraded = try machine.upgrade(state, of: 0, for: itself, at: moment)
+        let upgraded = try machine.upgrade(state, from: 1, of: 0, for: itself, at: moment)
         #expect(actors.types == world.actors?.types)
         #expect(actors.types.map(\.version) == [2])
         #expect(actors.types.map(\.isDurable) == [true])

@@ -157,6 +157,11 @@ struct ActorHost: ~Copyable, MachineHost {
         case .send:
             let message = try unsafe ActorMessage(arguments[1], to: arguments[0], from: program, at: range, in: &arena)
             try self.add(message, after: 0, builtin, at: range)
+        case .sendAfter where arguments.count > 3:
+            try self.add(try unsafe self.timer(arguments, of: self.itself, at: range, in: &arena), builtin, at: range)
+        case .cancelTimer:
+            let name = try Self.timerName(unsafe arguments[0], of: self.itself, for: builtin, at: range)
+            try self.add(.cancel(name: name), builtin, at: range)
         case .sendAfter:
             let delay = try unsafe ActorStep.Send.delay(arguments[0], at: range)
             let message = try unsafe ActorMessage(
@@ -212,6 +217,20 @@ struct ActorHost: ~Copyable, MachineHost {
         let keyBytes = if case .actor(let address) = message.target { address.key?.count ?? 0 } else { 0 }
         try self.count(keyBytes + message.content.count, builtin, at: range)
         self.step.sends.append(ActorStep.Send(message: message, delayMilliseconds: delay))
+    }
+
+    private mutating func add(
+        _ change: ActorStep.TimerChange,
+        _ builtin: Builtin,
+        at range: SourceRange
+    ) throws(EvaluationError) {
+        // Setting a timer takes two operations of a transaction, and each has the actor's key.
+        let keyBytes = self.itself.key?.count ?? 0
+        try self.count(keyBytes + change.name.count, builtin, at: range)
+        if case .set(let name, let content, _) = change {
+            try self.count(keyBytes + name.count + content.count, builtin, at: range)
+        }
+        self.step.timers.append(change)
     }
 
     private mutating func spawn(

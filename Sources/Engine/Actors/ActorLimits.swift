@@ -15,6 +15,9 @@ package enum ActorLimits {
     /// Bytes of the messages that such actors have sent, or are to get, on one node.
     package static let waitingBytes = 256 << 20
 
+    /// Bytes of the encoded name of a timer.
+    package static let timerNameBytes = 255
+
     /// Bytes after which a batch for another node takes no further letter.
     package static let batchBytes = 256 << 10
 }

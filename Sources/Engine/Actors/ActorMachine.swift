@@ -66,6 +66,7 @@ package struct ActorMachine: ~Copyable {
     /// - Returns: The same bytes where the type has no `:upgrade`.
     package mutating func upgrade(
         _ state: [UInt8],
+        from version: Int64,
         of type: Int,
         for itself: ActorAddress,
         at moment: ActorMoment
@@ -74,7 +75,8 @@ package struct ActorMachine: ~Copyable {
         self.machine.beginRecord()
         let old = try self.decode(state, "the state")
         self.machine.host.begin(itself, state: old, at: moment, mayAct: false)
-        let new = try self.machine.call(function, old)
+        let takesVersion = self.actors.functions[type].upgradeTakesVersion
+        let new = try takesVersion ? self.machine.call(function, old, Value(version)) : self.machine.call(function, old)
         return try new.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 

@@ -10,6 +10,9 @@ package struct ActorStep: Hashable, Sendable {
 
     /// In the order in which they were sent.
     package internal(set) var sends: [Send] = []
+
+    /// In the order of the calls.
+    package internal(set) var timers: [TimerChange] = []
     package internal(set) var spawned: [ActorSpawn] = []
 
     /// Whose ends the actor wants to hear of, as `(down ACTOR REASON)`.
@@ -25,6 +28,18 @@ package struct ActorStep: Hashable, Sendable {
 
         /// 0: at once.
         package let delayMilliseconds: Int64
+    }
+
+    /// A change to one of the actor's named timers.
+    package enum TimerChange: Hashable, Sendable {
+        case set(name: [UInt8], content: [UInt8], delayMilliseconds: Int64)
+        case cancel(name: [UInt8])
+
+        package var name: [UInt8] {
+            switch self {
+            case .set(let name, _, _), .cancel(let name): name
+            }
+        }
     }
 
     /// A state to be read on other nodes.

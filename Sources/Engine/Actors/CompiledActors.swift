@@ -52,11 +52,15 @@ package final class CompiledActors: Sendable {
             switch definition.role {
             case .actor(let type, let initial, let receive, let upgrade):
                 types.append(type)
+                let takesVersion =
+                    if case .function(let closure)? = upgrade { closure.lambda.parameters.count == 2 } else { false }
                 functions.append(
                     ActorFunctions(
                         initial: try add(initial, 0),
                         receive: try add(receive, 2),
-                        upgrade: try upgrade.map { upgrade throws(CompilationError) in try add(upgrade, 1) }
+                        upgrade: try upgrade.map { upgrade throws(CompilationError) in try add(upgrade, 1) },
+                        upgradeTakesVersion: takesVersion,
+                        clauses: ReceiveClauses(receive)
                     )
                 )
             case .supervisor(let supervisor, let onFailure):
@@ -96,4 +100,8 @@ struct ActorFunctions: Sendable {
     let initial: FunctionIndex
     let receive: FunctionIndex
     let upgrade: FunctionIndex?
+
+    /// Whether `upgrade` has a second parameter, for the version of the old state.
+    var upgradeTakesVersion = false
+    var clauses = ReceiveClauses()
 }

@@ -52,6 +52,17 @@ package struct DataWork: Sendable {
         var byteCount = 0
     }
 
+    /// How long the same work has been retried after conflicts.
+    package struct Retry: Sendable {
+        /// Identifies the work across its attempts.
+        package let owner: UInt64
+        package let attempt: Int
+        package let elapsedMilliseconds: Int64
+    }
+
+    /// Nil for a first attempt.
+    package internal(set) var retry: Retry?
+
     let source: any DataSource
     private var known: [DataPlace: DataRow?] = [:]
     var changes = Changes()

@@ -6,6 +6,10 @@ struct TransactionProgress {
     var depth = 0
     var tryCount = 0
 
+    /// When the first attempt began, and the number that identifies all attempts after it.
+    var beganAt: Int64 = 0
+    var owner: UInt64 = 0
+
     /// What a call outside of them gives, once it counts.
     var value = Value.nil
 
@@ -78,6 +82,14 @@ extension TransientHost {
         guard !self.world.isBrief else { throw EvaluationError(.cancelled, at: range) }
         self.useBase()
         self.base.work = self.source.map { DataWork(reading: $0) }
+        let (now, tryCount) = (self.world.millisecondsSince1970, self.transaction.tryCount)
+        guard tryCount > 0 else { return self.transaction.beganAt = now }
+        if tryCount == 1 { self.transaction.owner = self.random.next() }
+        self.base.work?.retry = DataWork.Retry(
+            owner: self.transaction.owner,
+            attempt: tryCount + 1,
+            elapsedMilliseconds: now - self.transaction.beganAt
+        )
     }
 
     /// Suspends the clause, unless the log has nothing to check.

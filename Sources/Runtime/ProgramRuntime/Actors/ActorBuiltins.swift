@@ -60,6 +60,7 @@ struct ActorBuiltins {
             let message = try ActorMessage(arguments[1], to: arguments[0], from: actors.program, at: range, in: &arena)
             try self.send(message, at: range)
         case .sendAfter:
+            guard arguments.count == 3 else { throw builtin.namedTimerOutsideActor(at: range) }
             let delay = try ActorStep.Send.delay(arguments[0], at: range)
             let message = try ActorMessage(
                 arguments[2],

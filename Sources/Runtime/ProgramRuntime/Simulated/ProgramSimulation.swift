@@ -30,6 +30,9 @@ package struct ProgramSimulation: Sendable {
         /// Those in which a message failed, and why the first one did.
         package var refusalCount = 0
         package var refusal: String?
+
+        /// Whether a message failed in every run, so that the runs may not have reached what the invariants are about.
+        package var failsEveryRun: Bool { self.refusalCount > 0 && self.refusalCount == self.runCount }
     }
 
     fileprivate struct Run {

@@ -324,12 +324,26 @@ package final class ActorSystem: DataFollower {
             if self.timer.now - begin > (turn.isRepeated ? Self.batchTime : Self.turnTime) { break }
         }
         let read = DataTransaction.Read(turn.mailbox, version: turn.row?.version ?? 0)
+        var transaction = actor.transaction(reading: [read])
+        transaction.priority = self.priority(of: turn)
         Failpoint.turnEnded.reach()
-        return DataRequest(actor.transaction(reading: [read])) { [actor] result in
+        return DataRequest(transaction) { [actor] result in
+            if case .failure(.refused(let reason)) = result {
+                self.note("actors wait: \(reason)", after: Self.patience)
+            }
             if case .success(.done) = result { transients?.add(actor.passed) }
             if case .failure = result, let maker { transients?.doubt(maker) }
             self.ended(turn, actor, since: begin, try? result.get())
         }
+    }
+
+    private func priority(of turn: TurnScheduler.Turn) -> DataTransaction.Priority? {
+        guard let since = turn.lostSince else { return nil }
+        return DataTransaction.Priority(
+            owner: UInt64(truncatingIfNeeded: turn.mailbox.hashValue),
+            attempt: turn.lostCount + 1,
+            elapsedMilliseconds: Int64((self.timer.now - since) / .milliseconds(1))
+        )
     }
 
     /// Called by the log: its followers look right afterwards.
@@ -356,7 +370,7 @@ package final class ActorSystem: DataFollower {
             }
             self.state.withLock { state in
                 state.figures.conflictCount += 1
-                state.scheduler.ended(turn, outcome)
+                state.scheduler.ended(turn, outcome, beganAt: begin)
             }
         case .full:
             // Others may make room; nothing is lost meanwhile.

@@ -88,7 +88,7 @@ package struct ActorStory: Sendable {
         case .letter(let letter, _): self.text(taking: letter, from: author)
         case .down(let actor, let reason):
             "hears that \(StoryText.name(actor.address(of: "", types))) has ended: \(reason)"
-        case .probe, .withdrawal, .passedOn, .arrival, nil: nil
+        case .probe, .withdrawal, .passedOn, .arrival, .timer, nil: nil
         }
     }
 
@@ -134,7 +134,9 @@ package struct ActorStory: Sendable {
         case .dequeue(let key): "takes what is first in \(StoryText.name(key))"
         case .lease(let key, let milliseconds, _, _):
             "leases what is first in \(StoryText.name(key)), for \(StoryText.text(milliseconds: milliseconds))"
-        case .expect, .renew, .renewLease: nil
+        case .removeNamed(let key, let name?):
+            before.hasItem(named: name, in: key) ? "cancels its timer \(StoryText.text(name))" : nil
+        case .expect, .renew, .renewLease, .removeNamed, .skipVersions: nil
         case .clear(let space, _): "removes all of \(space)"
         case .feed: "acts on a change feed"
         }

@@ -21,8 +21,10 @@ extension SimulatedActors {
         let place = choice % transients.choiceCount
         guard place >= transients.commits.count else { return self.conclude(transients.commits.remove(at: place)) }
         let sent = transients.remove(at: transients.choices[place - transients.commits.count])
+        let timer = sent.signal.flatMap { transients.actors.timerMessage($0, of: sent.letter.receiver) }
+        let signal = timer.map { Signal.letter(.message($0)) } ?? sent.signal
         let details = self.round(of: sent.letter.receiver) { $0.deliver(sent.letter) }
-        if let text = self.story?.text(taking: sent.signal, from: sent.author, by: transients.types) {
+        if let text = self.story?.text(taking: signal, from: sent.author, by: transients.types) {
             self.story?.add("\(StoryText.name(transients.address(of: sent.letter.receiver))) \(text)", details)
         }
         self.changed()
@@ -97,6 +99,7 @@ extension SimulatedActors {
         var world = ClauseWorld()
         world.millisecondsSince1970 = self.now
         let moment = TransientActors.Moment(now: self.log.store.time, version: self.log.store.changes.newest, world)
+        self.transients?.actors.read(from: StoreCopy(self.log.store))
         self.transients?.actors.begin(at: moment)
     }
 

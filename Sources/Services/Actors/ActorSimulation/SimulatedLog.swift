@@ -12,6 +12,11 @@ package struct SimulatedLog: Sendable {
     }
 
     package mutating func commit(_ command: DataCommand) -> DataOutcome {
+        var command = command
+        // Priority only removes schedules, and a simulation tries all of them.
+        if case .transact(var transaction) = command, transaction.priority.take() != nil {
+            command = .transact(transaction)
+        }
         self.entries.append(command)
         return self.store.perform(command, at: UInt64(self.entries.count))
     }

@@ -10,8 +10,11 @@ package struct ActorCensus: Hashable, Sendable {
         /// Those that have a state.
         package var actorCount = 0
 
-        /// Letters in their mailboxes, also those that come later.
+        /// Messages that wait in their mailboxes.
         package var letterCount = 0
+
+        /// Messages of durable timers that have not fired.
+        package var delayedCount = 0
 
         /// Letters that they didn't take, as far as these are kept.
         package var deadLetterCount = 0
@@ -39,8 +42,10 @@ package struct ActorCensus: Hashable, Sendable {
         for key in store.keys(in: space, prefix: []) {
             if let type = ActorAddress(key)?.type { count(type) { $0.actorCount += 1 } }
         }
-        for (mailbox, letterCount) in store.queueSizes(in: space) {
-            if let type = ActorAddress(mailbox)?.type { count(type) { $0.letterCount += letterCount } }
+        for (mailbox, extent) in store.extents(in: space) {
+            guard let type = ActorAddress(mailbox)?.type else { continue }
+            count(type) { $0.letterCount += extent.waitingCount }
+            count(type) { $0.delayedCount += extent.delayedCount }
         }
         for key in store.keys(in: DeadLetter.space(of: program), prefix: []) {
             let letter = store[key].flatMap { DeadLetter($0.value) }

@@ -100,8 +100,9 @@ package enum Letter: Hashable, Sendable {
         return writer.bytes
     }
 
+    /// The name of a timer is ignored.
     package init(_ bytes: [UInt8]) throws(MessageError) {
-        var reader = MessageReader(bytes)
+        var reader = MessageReader(NamedItem.parts(of: bytes).map { Array($0.payload) } ?? bytes)
         switch try reader.read(UInt8.self) {
         case Tag.message: self = .message(try reader.readBytes(), try Envelope(from: &reader))
         case Tag.spawn:

@@ -104,6 +104,7 @@ extension ActorTurn {
         } else {
             record.state = try machine.initialState(of: self.type, for: self.address, at: moment)
         }
+        self.cancelTimers()
         self.record = record
         (self.isChanged, self.isRemoved) = (true, false)
     }

@@ -23,6 +23,7 @@ package struct ActorTurn: Sendable {
     var isRemoved = false
     var operations: [DataTransaction.Operation] = []
     var byteCount = 0
+    var revokedTimers = RevokedTimers()
 
     /// A batch of the letters that go on to an actor which isn't durable, once this counts.
     package internal(set) var passed: [UInt8] = []
@@ -147,6 +148,8 @@ package struct ActorTurn: Sendable {
     // MARK: Letters
 
     package mutating func take(_ item: QueueItem, by machine: inout ActorMachine, at moment: ActorMoment) {
+        // The operation that revokes a timer also removes its message.
+        guard !self.isRevoked(item) else { return }
         self.useUp(item)
         do {
             switch try Letter(item.content) {
@@ -204,9 +207,16 @@ package struct ActorTurn: Sendable {
         if var record = self.record {
             guard record.version < version else { return }
             do throws(EvaluationError) {
-                record.state = try machine.upgrade(record.state, of: self.type, for: self.address, at: moment)
+                let old = record.version
+                record.state = try machine.upgrade(
+                    record.state,
+                    from: old,
+                    of: self.type,
+                    for: self.address,
+                    at: moment
+                )
                 record.first = try record.first.map { first throws(EvaluationError) in
-                    try machine.upgrade(first, of: self.type, for: self.address, at: moment)
+                    try machine.upgrade(first, from: old, of: self.type, for: self.address, at: moment)
                 }
             } catch  where error.code != .cancelled {
                 let message = "its :upgrade from version \(record.version) fails: \(Self.reason(of: error))"
@@ -254,7 +264,7 @@ package struct ActorTurn: Sendable {
             self.failure = error
             return try self.fail(item, error, by: &machine, at: moment)
         }
-        guard step.isTaken else { return self.fail(item, "no clause of its receive takes it") }
+        guard step.isTaken else { return self.fail(item, machine.explainUnmatched(content, of: self.type)) }
         if let state = step.state {
             self.record?.state = state
             self.isChanged = true
@@ -303,6 +313,7 @@ package struct ActorTurn: Sendable {
             }
             self.send(send.message, envelope ?? Envelope(), after: send.delayMilliseconds)
         }
+        for change in step.timers { self.apply(change) }
         for copy in step.copies { self.keep(copy) }
     }
 
@@ -317,6 +328,7 @@ package struct ActorTurn: Sendable {
 
     mutating func end(_ reason: String) {
         for watcher in self.record?.watchers ?? [] { self.tell(watcher, reason) }
+        self.cancelTimers()
         self.record = nil
         (self.isChanged, self.isRemoved) = (false, true)
     }
@@ -398,7 +410,9 @@ package struct ActorTurn: Sendable {
         } else {
             self.noteRefusal(of: nil, reason)
         }
-        if let row = DeadLetter(of: self.address, item.content, reason).row([item.number]) {
+        // A dead letter that is sent again is an ordinary message, and not a timer.
+        let content = NamedItem.parts(of: item.content).map { Array($0.payload) } ?? item.content
+        if let row = DeadLetter(of: self.address, content, reason).row([item.number]) {
             self.byteCount += item.content.count
             self.operations.append(row)
         }

@@ -36,7 +36,12 @@ extension DataWork {
     }
 
     var transaction: DataTransaction {
-        DataTransaction(reads: self.transactionReads, operations: self.transactionChecks + self.transactionOperations)
+        let operations = self.transactionChecks + self.transactionOperations
+        var transaction = DataTransaction(reads: self.transactionReads, operations: operations)
+        transaction.priority = self.retry.flatMap {
+            DataTransaction.Priority(owner: $0.owner, attempt: $0.attempt, elapsedMilliseconds: $0.elapsedMilliseconds)
+        }
+        return transaction
     }
 
     /// The other reads; they change nothing.

@@ -19,6 +19,9 @@ package struct TurnScheduler: Sendable {
         /// How many of its last turns were in vain, as others had changed what they read.
         package let lostCount: Int
 
+        /// When the first of those turns began, by the caller's clock; nil if there was none, or it has not said.
+        package let lostSince: Duration?
+
         package var isRepeated: Bool { self.lostCount > 0 }
 
         /// The newest entry of the log that it goes by.
@@ -51,8 +54,8 @@ package struct TurnScheduler: Sendable {
     /// Those of them whose outcome is known, with the entry that this process must have seen before the next turn.
     private var settling: [(mailbox: DataKey, index: UInt64)] = []
 
-    /// Mailboxes whose last turn was in vain, with ``Turn/lostCount``.
-    private var beaten: [DataKey: Int] = [:]
+    /// Mailboxes whose last turn was in vain, with ``Turn/lostCount`` and ``Turn/lostSince``.
+    private var beaten: [DataKey: (count: Int, since: Duration?)] = [:]
 
     package init(program: String) {
         self.space = ActorAddress.space(of: program)
@@ -146,12 +149,14 @@ package struct TurnScheduler: Sendable {
             let letters = store.items(of: mailbox, limit: ActorTurn.letterLimit)
             guard !letters.isEmpty else { continue }
             self.busy.insert(mailbox)
+            let losses = self.beaten.removeValue(forKey: mailbox)
             turns.append(
                 Turn(
                     mailbox: mailbox,
                     letters: letters,
                     row: store[mailbox],
-                    lostCount: self.beaten.removeValue(forKey: mailbox) ?? 0,
+                    lostCount: losses?.count ?? 0,
+                    lostSince: losses?.since,
                     seen: self.seen
                 )
             )
@@ -160,7 +165,7 @@ package struct TurnScheduler: Sendable {
     }
 
     /// `outcome`: What the log said; nil where nobody knows.
-    package mutating func ended(_ turn: Turn, _ outcome: DataOutcome?) {
+    package mutating func ended(_ turn: Turn, _ outcome: DataOutcome?, beganAt: Duration? = nil) {
         let index =
             switch outcome {
             case .done(let version, _): version
@@ -169,7 +174,7 @@ package struct TurnScheduler: Sendable {
             default: turn.seen
             }
         switch outcome {
-        case .conflict, .missing: self.beaten[turn.mailbox] = turn.lostCount + 1
+        case .conflict, .missing: self.beaten[turn.mailbox] = (turn.lostCount + 1, turn.lostSince ?? beganAt)
         default: break
         }
         self.settling.append((turn.mailbox, index))

@@ -21,6 +21,9 @@ package enum Signal: Hashable, Sendable {
     /// The receiver itself, behind those.
     case arrival(Luggage)
 
+    /// A named timer of the receiver has fired. It never leaves its lane.
+    case timer(name: [UInt8], number: Int64)
+
     /// A longer circle isn't found: its actors wait until their time is over.
     static let pathLimit = 64
 
@@ -31,6 +34,7 @@ package enum Signal: Hashable, Sendable {
         static let withdrawal: UInt8 = 3
         static let passedOn: UInt8 = 4
         static let arrival: UInt8 = 5
+        static let timer: UInt8 = 6
     }
 
     /// Messages without an envelope stay plain, and take the fast way.
@@ -63,6 +67,17 @@ package enum Signal: Hashable, Sendable {
             writer.write(luggage.first) { state, writer in writer.write(state) }
             writer.write(luggage.hasCopy)
             writer.write(luggage.watched) { actor, writer in writer.write(actor) }
+            // Older nodes can read an actor that has no named timers.
+            guard !luggage.timers.isEmpty else { break }
+            writer.write(luggage.timers) { timer, writer in
+                writer.write(timer.name)
+                writer.write(timer.content)
+                writer.write(timer.remainingMilliseconds)
+            }
+        case .timer(let name, let number):
+            writer.write(Tag.timer)
+            writer.write(name)
+            writer.write(number)
         }
         return TransientLetter(to: receiver, writer.bytes, isSignal: true)
     }
@@ -96,7 +111,17 @@ package enum Signal: Hashable, Sendable {
             luggage.hasCopy = try reader.readFlag()
             luggage.watched = try reader.readArray { reader throws(MessageError) in try reader.readTransient(typeCount)
             }
+            guard reader.count > 0 else { return .arrival(luggage) }
+            luggage.timers = try reader.readArray { reader throws(MessageError) in
+                try NamedTimers.Portable(
+                    name: reader.readBytes(),
+                    content: reader.readBytes(),
+                    remainingMilliseconds: Int64(reader.readCount())
+                )
+            }
+            guard !luggage.timers.isEmpty else { throw .invalid("the timers of an actor", offset: reader.position) }
             return .arrival(luggage)
+        case Tag.timer: return .timer(name: try reader.readBytes(), number: try reader.read())
         default: throw .invalid("a signal", offset: 0)
         }
     }
@@ -108,7 +133,7 @@ extension Signal {
     var isOfMove: Bool {
         switch self {
         case .passedOn, .arrival: true
-        case .letter, .down, .probe, .withdrawal: false
+        case .letter, .down, .probe, .withdrawal, .timer: false
         }
     }
 

@@ -11,6 +11,7 @@ extension TransientActors {
         let actor = letter.receiver
         guard let signal = Signal(letter, typeCount: self.types.count) else { return }
         if actor.type == self.lane.actors.taskType { return self.deliver(signal, toTask: actor) }
+        if case .timer = signal, self.timerMessage(signal, of: actor) == nil { return }
         if case .probe(let question, let path) = signal { return self.probe(actor, question, path) }
         if case .passedOn(let content, let isSignal) = signal {
             return self.takeOver(TransientLetter(to: actor, content, isSignal: isSignal))
@@ -84,6 +85,11 @@ extension TransientActors {
 
     /// Gives a letter to an actor that isn't held.
     private mutating func open(_ signal: Signal, for actor: TransientID) {
+        if case .timer(let name, _) = signal {
+            guard let content = self.timerMessage(signal, of: actor) else { return }
+            self.namedTimers.cancel(name, of: actor)
+            return self.open(.letter(.message(content)), for: actor)
+        }
         guard self.lane.state(of: actor) != nil || self.admit(actor, for: signal) else { return }
         switch signal {
         case .letter(.message(let content, let envelope), _): self.give(content, envelope, to: actor)
@@ -94,7 +100,7 @@ extension TransientActors {
             guard self.residents[actor]?.watched.remove(other) != nil else { return }
             self.settle(actor)
             self.give(ActorMessage.down(self.address(of: other), reason: reason), Envelope(), to: actor)
-        case .letter, .probe, .withdrawal, .passedOn, .arrival: break
+        case .letter, .probe, .withdrawal, .passedOn, .arrival, .timer: break
         }
     }
 
@@ -115,7 +121,9 @@ extension TransientActors {
         case nil: break
         case .ended(let deeds):
             self.carryOut(deeds, &delivery, of: actor)
-            if !deeds.step.isTaken { return self.refuse(delivery, to: actor, "no clause of its receive takes it") }
+            guard deeds.step.isTaken else {
+                return self.refuse(delivery, to: actor, self.machine.explainUnmatched(delivery.content, of: actor.type))
+            }
             if deeds.step.stops { self.end(actor, "stopped") }
         case .failed(let error, let value):
             // The program's actors are being ended.
@@ -153,6 +161,7 @@ extension TransientActors {
             }
             self.send(send.message, envelope ?? Envelope(), after: send.delayMilliseconds)
         }
+        for change in step.timers { self.apply(change, of: actor) }
         for answer in deeds.answers { self.effects.append(.answer(answer.question, .value(answer.content))) }
         // What a clause sends behind a wait has spans of what is left.
         if !step.sends.isEmpty { delivery.envelope.spanBudget = max(1, delivery.envelope.spanBudget / 2) }
@@ -225,7 +234,12 @@ extension TransientActors {
 
     package mutating func fireTimers() {
         for _ in 0..<Self.firedLimit {
-            guard let time = self.nextTimer, time <= self.moment.now, let timer = self.timers.popMin() else { return }
+            guard let time = self.nextTimer, time <= self.moment.now else { return }
+            if time != self.timers.min?.time, let alarm = self.namedTimers.fire(at: time) {
+                self.send(.timer(name: alarm.name, number: alarm.number), to: alarm.actor)
+                continue
+            }
+            guard let timer = self.timers.popMin() else { return }
             self.timerBytes -= timer.message.content.count + Self.timerOverheadBytes
             self.send(timer.message, timer.envelope, after: 0)
         }

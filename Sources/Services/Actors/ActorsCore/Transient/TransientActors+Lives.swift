@@ -86,7 +86,7 @@ extension TransientActors {
                 that: actor,
                 reason == Will.reason ? reason : "gone"
             )
-        case .letter, .down, .probe, .withdrawal, .passedOn, .arrival: break
+        case .letter, .down, .probe, .withdrawal, .passedOn, .arrival, .timer: break
         }
     }
 
@@ -97,6 +97,7 @@ extension TransientActors {
         // It begins anew.
         guard !self.isOwn(actor) || self.types[actor.type].placement == .anywhere else { return self.settle(actor) }
         self.lane.remove(actor)
+        self.namedTimers.removeAll(of: actor, at: self.moment.now)
         for letter in exchange(&resident.backlog, with: []) {
             self.heldBytes -= letter.byteCount
             if let signal = Signal(letter, typeCount: self.types.count) { self.turnAway(signal, from: actor, reason) }
@@ -143,6 +144,7 @@ extension TransientActors {
     mutating func end(_ actor: TransientID, _ reason: String) {
         self.lane.remove(actor)
         self.remember(ended: actor)
+        self.namedTimers.removeAll(of: actor, at: self.moment.now)
         guard let resident = self.residents[actor] else { return }
         if case .waiting(let waiting) = resident.hold { self.refuse(waiting.delivery, to: actor, reason) }
         self.release(actor, resident)
@@ -220,6 +222,7 @@ extension TransientActors {
         }
         for line in turn.lines { self.effects.append(.line(line)) }
         guard let record = turn.record else { return self.end(actor, "failed: \(judgement.reason)") }
+        self.namedTimers.removeAll(of: actor, at: self.moment.now)
         self.lane.setState(record.state, of: actor)
         self.release(actor, resident)
         self.settle(actor)
@@ -231,6 +234,7 @@ extension TransientActors {
             var state = self.residents[actor]?.first ?? []
             if state.isEmpty { state = try self.firstState(of: actor) }
             self.lane.setState(state, of: actor)
+            self.namedTimers.removeAll(of: actor, at: self.moment.now)
         } catch {
             self.note("can't restart \(self.types[actor.type].name): \(error.code.message)")
         }

@@ -9,6 +9,7 @@ package struct Luggage: Hashable, Sendable {
     var first: [UInt8]?
     var hasCopy = false
     var watched: [TransientID] = []
+    var timers: [NamedTimers.Portable] = []
 }
 
 /// What a lane keeps for a while behind each change of who has which keys.
@@ -106,6 +107,7 @@ extension TransientActors {
         else { return self.end(actor, "another node has taken its key over") }
         self.lane.remove(actor)
         var luggage = Luggage(state: state)
+        luggage.timers = self.namedTimers.removeAll(of: actor, at: self.moment.now)
         if let resident {
             // A clause can't be taken along.
             if case .waiting(let waiting) = resident.hold { self.refuse(waiting.delivery, to: actor, Self.movedReason) }
@@ -121,6 +123,8 @@ extension TransientActors {
     }
 
     mutating func passOn(_ signal: Signal, to actor: TransientID) {
+        // The timer itself moves with the actor.
+        if case .timer = signal { return }
         let letter = signal.letter(to: actor)
         self.send(.passedOn(letter.content, isSignal: letter.isSignal), to: actor)
     }
@@ -173,6 +177,12 @@ extension TransientActors {
             self.lane.homes.node(of: actor, self.types) != nil
         else { return }
         self.lane.setState(luggage.state, of: actor)
+        for timer in luggage.timers {
+            self.apply(
+                .set(name: timer.name, content: timer.content, delayMilliseconds: timer.remainingMilliseconds),
+                of: actor
+            )
+        }
         if luggage != Luggage(state: luggage.state) {
             let resident = self.resident(actor)
             (resident.first, resident.hasCopy, resident.watched) = (

@@ -93,6 +93,7 @@ package struct TransientActors: ~Copyable {
     /// Counts tickets, timers and dead letters.
     var lastNumber: Int64 = 0
     var timers = Heap<Timer>()
+    var namedTimers = NamedTimers()
 
     var timerBytes = 0
 
@@ -144,11 +145,14 @@ package struct TransientActors: ~Copyable {
 
     /// Whether nothing will happen unless a letter comes.
     package var isIdle: Bool {
-        !self.hasWork && self.timers.isEmpty && self.patients.isEmpty && self.tickets.isEmpty
+        !self.hasWork && self.nextTimer == nil && self.patients.isEmpty && self.tickets.isEmpty
             && self.removals.departure == nil && self.tasks.all.isEmpty
     }
 
-    package var nextTimer: Int64? { self.timers.min?.time }
+    package var nextTimer: Int64? {
+        guard let named = self.namedTimers.next else { return self.timers.min?.time }
+        return min(named, self.timers.min?.time ?? named)
+    }
 
     /// When it needs a round, though nothing has come.
     package var deadline: Int64? {
@@ -224,7 +228,8 @@ package struct TransientActors: ~Copyable {
         self.moment = moment
         self.endless = nil
         var world = moment.world
-        world.hasRoomForTimers = self.timerBytes * self.lane.setting.laneCount < ActorLimits.transientBytes
+        let timerBytes = self.timerBytes + self.namedTimers.byteCount
+        world.hasRoomForTimers = timerBytes * self.lane.setting.laneCount < ActorLimits.transientBytes
         self.lane.beginRound(in: world)
     }
 

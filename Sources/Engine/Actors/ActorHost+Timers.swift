@@ -1,0 +1,52 @@
+package import FluentSyntax
+
+/// Named timers: an actor's messages to itself, which it can replace or cancel until it has received them.
+extension ActorHost {
+    /// Performs `send-after` with `:name`, whose arguments are the name, the time, the actor and the message.
+    func timer(
+        _ arguments: UnsafeBufferPointer<Value>,
+        of itself: ActorAddress,
+        at range: SourceRange,
+        in arena: inout Arena
+    ) throws(EvaluationError) -> ActorStep.TimerChange {
+        let name = try Self.timerName(unsafe arguments[0], of: itself, for: .sendAfter, at: range)
+        let delay = try unsafe ActorStep.Send.delay(arguments[1], at: range)
+        let message = try unsafe ActorMessage(
+            arguments[3],
+            to: arguments[2],
+            from: itself.program,
+            by: .sendAfter,
+            at: range,
+            in: &arena
+        )
+        guard message.target == .actor(itself) else {
+            let reason = "a timer with a :name must send its message to (self); let that clause send it on"
+            throw EvaluationError(.invalidArgument(operation: Builtin.sendAfter.name, reason: reason), at: range)
+        }
+        return .set(name: name, content: message.content, delayMilliseconds: delay)
+    }
+
+    /// Returns the canonical encoding of a name, so that names are equal if they would be equal as keys of a map.
+    static func timerName(
+        _ value: Value,
+        of itself: ActorAddress,
+        for builtin: Builtin,
+        at range: SourceRange
+    ) throws(EvaluationError) -> [UInt8] {
+        guard itself.type != CompiledTasks.typeName else { throw builtin.namedTimerOutsideActor(at: range) }
+        let name = try value.encodedKey(for: builtin, at: range)
+        guard !value.has(.nil), name.count <= ActorLimits.timerNameBytes else {
+            let reason = "the name of a timer must not be nil, and may take at most \(ActorLimits.timerNameBytes) bytes"
+            throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
+        }
+        return name
+    }
+}
+
+extension Builtin {
+    package func namedTimerOutsideActor(at range: SourceRange) -> EvaluationError {
+        let reason =
+            "only an actor has named timers; send the actor a message, and set or cancel the timer in its clause"
+        return EvaluationError(.invalidArgument(operation: self.name, reason: reason), at: range)
+    }
+}

@@ -1,0 +1,94 @@
+internal import FluentSyntax
+internal import JobPlan
+
+/// The messages that the clauses of a `receive` name, for explaining why none of them matched.
+struct ReceiveClauses: Sendable {
+    private struct Clause: Sendable {
+        let name: String
+
+        /// The variable of each argument, or `_` for any other pattern.
+        let parameters: [String]
+
+        /// Whether the last argument is evidently a reply address.
+        let replies: Bool
+
+        var text: String { "(\(([self.name] + self.parameters).joined(separator: " ")))" }
+    }
+
+    private var clauses: [Clause] = []
+
+    /// An explanation lists at most this many clauses.
+    private static let listedLimit = 12
+
+    init() {}
+
+    init(_ receive: Constant) {
+        guard case .function(let closure) = receive, case .match(_, let clauses) = closure.lambda.body.kind else {
+            return
+        }
+        for clause in clauses {
+            var pattern = clause.pattern
+            while case .guarded(let inner, _) = pattern { pattern = inner }
+            guard case .message(let name, let arguments) = pattern else { continue }
+            let variables = arguments.map { if case .binding(let variable) = $0 { variable } else { Variable?.none } }
+            let replies =
+                variables.last.flatMap(\.self).map { $0.name == "reply-to" || Self.sends(to: $0, in: clause.body) }
+                ?? false
+            self.clauses.append(Clause(name: name, parameters: variables.map { $0?.name ?? "_" }, replies: replies))
+        }
+    }
+
+    private static func sends(to variable: Variable, in expression: Expression) -> Bool {
+        expression.containsAny { call in
+            guard case .builtin(.send, let arguments) = call.kind, case .variable(let target)? = arguments.first?.kind
+            else { return false }
+            return target.id == variable.id
+        }
+    }
+
+    /// Says what is wrong with a message that matched no clause; nil if no clause names a message.
+    func explain(_ message: Value) -> String? {
+        guard !self.clauses.isEmpty else { return nil }
+        let head = message.has(.list) && message.count > 0 ? message.elements[0] : Value.nil
+        guard head.has(.symbol) else {
+            return "the message is not a name with arguments; the clauses are \(Self.list(self.clauses))"
+        }
+        let name = head.text.string
+        let named = self.clauses.filter { $0.name == name }
+        guard !named.isEmpty else {
+            let nearest = FluentSyntax.NearestName.find(name, among: self.clauses.map(\.name)).map {
+                " (did you mean \($0)?)"
+            }
+            return "no clause has this name\(nearest ?? ""); the clauses are \(Self.list(self.clauses))"
+        }
+        let count = message.count - 1
+        let isQuestion = count > 0 && !ActorReference.Fields(message.elements[count]).reply.has(.nil)
+        let fitting = named.filter { $0.parameters.count == count }
+        if !fitting.isEmpty { return "its arguments do not match the patterns or the guard of \(Self.list(fitting))" }
+        if isQuestion, let clause = named.first(where: { $0.parameters.count == count - 1 && !$0.replies }) {
+            return "\(clause.text) takes no reply address: send the message with !, or over HTTP without ?wait="
+        }
+        if !isQuestion, let clause = named.first(where: { $0.parameters.count == count + 1 && $0.replies }) {
+            return "\(clause.text) expects a reply address: ask with ?, or over HTTP add ?wait=10s"
+        }
+        let given = isQuestion ? count - 1 : count
+        return "it has \(given) argument\(given == 1 ? "" : "s")\(isQuestion ? " and a reply address" : ""), "
+            + "but must match \(Self.list(named))"
+    }
+
+    private static func list(_ clauses: [Clause]) -> String {
+        var seen: Set<String> = []
+        let texts = clauses.map(\.text).filter { seen.insert($0).inserted }
+        return texts.prefix(self.listedLimit).joined(separator: ", ") + (texts.count > self.listedLimit ? ", …" : "")
+    }
+}
+
+extension ActorMachine {
+    /// Returns the reason for which an actor of a type refuses a message that matched no clause.
+    package mutating func explainUnmatched(_ content: [UInt8], of type: Int) -> String {
+        self.machine.beginRecord()
+        let message = try? self.decode(NumberedReply(content)?.message ?? content, "a message")
+        let detail = message.flatMap { self.actors.functions[type].clauses.explain($0) }
+        return "no clause of its receive takes it" + (detail.map { ": \($0)" } ?? "")
+    }
+}
