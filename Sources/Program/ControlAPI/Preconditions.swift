@@ -55,6 +55,11 @@ struct Preconditions: Equatable {
         return self.noneMatch?.include(version, evenWeakly: true) ?? false ? .unchanged : .holds
     }
 
+    /// Whether `If-None-Match` names a version that a value can have, which shows that the client has seen one.
+    var namesKnownVersion: Bool {
+        if case .these(let tags)? = self.noneMatch { tags.contains { $0.version != 0 } } else { false }
+    }
+
     /// What stands for them in a command; nil where that depends on the version that there is.
     var condition: KeyValueCommand.Condition? {
         switch (self.match, self.noneMatch) {
