@@ -35,7 +35,9 @@ import Testing
         #expect(texts[1] == "1\n")
         #expect(texts[2].hasPrefix(#"{"free":3,"leased":0,"delayed":1,"#))
         #expect(texts[2].matches(of: /"value":(\d)/).map { String($0.1) } == ["1", "2", "3"])
-        #expect(Self.untimed(texts[3]) == Self.untimed(String(decoding: snapshot, as: UTF8.self)))
+        // The first line of a store that has been restored also has its version.
+        let copy = texts[3].replacing(/,"version":\d+/, with: "")
+        #expect(Self.untimed(copy) == Self.untimed(String(decoding: snapshot, as: UTF8.self)))
     }
 
     @Test func `a space that is removed is gone with its size, and others stay`() async throws {

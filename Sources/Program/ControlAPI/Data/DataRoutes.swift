@@ -1,6 +1,8 @@
 import APIClient
+import ClusterService
 import DataCore
 import Engine
+import Environment
 import FoundationEssentials
 import HTTPTypes
 import Hummingbird
@@ -83,13 +85,17 @@ struct DataRoutes {
     private func restore(_ request: Request) async throws -> Response {
         let body = try await request.wholeBody(upTo: Self.bodyBytesLimit)
         let remembered = try await RememberedRequest(request, "snapshot", body: .lines(body), in: self.data)
-        let operations = try SnapshotLines.entries(in: body).map(\.operation)
+        let (entries, saved) = try SnapshotLines.read(body)
+        let operations = entries.map(\.operation)
         guard operations.count < DataTransaction.portionLimit else {
             throw Problem(
                 .contentTooLarge,
                 "can't take \(operations.count) lines at once: send less than \(DataTransaction.portionLimit)"
             )
         }
+        let clock = self.data.node.configuration.clock.millisecondsSince1970
+        let first = DataStore.firstVersion(restoring: saved, millisecondsSince1970: clock)
+        _ = try await self.data.commit(DataTransaction(operations: [.skipVersions(to: first)]), for: nil)
         let transaction = DataTransaction(operations: operations)
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem.otherVersions

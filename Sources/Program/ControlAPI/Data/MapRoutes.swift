@@ -61,12 +61,14 @@ struct MapRoutes {
         defer { ticket.map { self.data.watch.end($0) } }
         let presence = ticket == nil ? nil : await context.presence()
         let end = ContinuousClock.now + .milliseconds(wait ?? 0)
+        // A client that has seen a value waits for its removal too. Any other client waits for the key to appear.
+        var knowsValue = preconditions.namesKnownVersion
         while true {
             let row = try await self.data.row(key)
+            knowsValue = knowsValue || row != nil
             let verdict = preconditions.verdict(for: row?.version)
             let left = Int64((end - .now) / .milliseconds(1))
-            // Whoever waits has seen what there is.
-            if let ticket, row == nil || verdict == .unchanged, left > 0, presence?.isGone == false {
+            if let ticket, row == nil ? !knowsValue : verdict == .unchanged, left > 0, presence?.isGone == false {
                 await ticket.change(milliseconds: min(left, self.data.watch.lookMilliseconds))
                 continue
             }

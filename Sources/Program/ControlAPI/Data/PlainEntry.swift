@@ -50,10 +50,19 @@ package enum PlainEntry {
         guard let place = DataKey(space, try key.map { try ValueDocument.encodedKey($0) } ?? []) else {
             throw PlainEntryError(reason: "the key is longer than \(DataKey.keyBytesLimit) bytes")
         }
+        let encoded = try ValueDocument.encoded(content)
+        guard encoded.count <= DataStore.valueBytesLimit else {
+            throw PlainEntryError(
+                reason: "the value would take \(encoded.count) bytes, and may take \(DataStore.valueBytesLimit)"
+            )
+        }
+        guard milliseconds.map({ $0.integer >= (isRow ? 1 : 0) }) ?? true else {
+            throw PlainEntryError(reason: "\"milliseconds\" must be at least \(isRow ? 1 : 0)")
+        }
         let entry = DataStore.Entry(
             isRow ? .row : .item,
             place,
-            try ValueDocument.encoded(content),
+            encoded,
             milliseconds: milliseconds?.integer
         )
         return SnapshotLines.line(of: entry)

@@ -263,6 +263,9 @@ struct RequestedTransaction: Sendable {
         guard let result = sum.value, let encoded = try? ValueDocument.encoded(result) else {
             throw Refusal(reason: "the sum has more than 64 bits")
         }
+        guard !result.has(.float) || result.float.isFinite else {
+            throw Refusal(reason: "the sum is not within the range of floats")
+        }
         return encoded
     }
 

@@ -55,7 +55,13 @@ struct SnapshotLines: Sendable {
             }
             switch self.place {
             case .start:
-                text += JSONValue(["spaces": .array(self.spaces.map { .string($0) })]).text + "\n"
+                // A restore skips the smaller versions in any case.
+                let version = self.store.changes.newest
+                let head = JSONValue([
+                    "spaces": .array(self.spaces.map { .string($0) }),
+                    "version": version >= DataStore.restoreMargin ? .count(version) : nil,
+                ])
+                text += head.text + "\n"
                 self.place = .bucket(.row, 0)
             case .bucket(let kind, let number) where number < DataKey.bucketCount:
                 self.entries = self.store.entries(kind, inBucket: number, of: self.isWanted.contains)[...]
@@ -84,8 +90,12 @@ struct SnapshotLines: Sendable {
     // MARK: Reading
 
     /// The rows and items of some lines; the first and the last of a file are passed over.
-    static func entries(in text: [UInt8]) throws(Problem) -> [DataStore.Entry] {
+    static func entries(in text: [UInt8]) throws(Problem) -> [DataStore.Entry] { try self.read(text).entries }
+
+    /// Also returns the version of the saved store, or 0 if the lines do not have it.
+    static func read(_ text: [UInt8]) throws(Problem) -> (entries: [DataStore.Entry], version: UInt64) {
         var entries: [DataStore.Entry] = []
+        var version: UInt64 = 0
         for (index, bytes) in text.split(separator: UInt8(ascii: "\n")).enumerated() {
             let line: Line
             do {
@@ -93,14 +103,19 @@ struct SnapshotLines: Sendable {
             } catch {
                 throw self.problem(index, "it isn't JSON as a snapshot has it")
             }
+            version = max(version, line.version)
             guard let (kind, space) = line.place else { continue }
             guard let encodedKey = line.key.flatMap({ Data(base64Encoded: $0) }),
                 let content = line.value.flatMap({ Data(base64Encoded: $0) }),
                 content.count <= DataStore.contentBytesLimit, let key = DataKey(space, Array(encodedKey))
             else { throw self.problem(index, "its key or value isn't base64, or is too long") }
+            let hasValues = [KeySpace.map, .queue, .queueFailures].contains { $0.contains(space) }
+            guard !hasValues || ValueDocument.decode(Array(content), { _, _ in true }) == true else {
+                throw self.problem(index, "its value is damaged")
+            }
             entries.append(DataStore.Entry(kind, key, Array(content), milliseconds: line.milliseconds))
         }
-        return entries
+        return (entries, version)
     }
 
     private struct Line {
@@ -109,6 +124,7 @@ struct SnapshotLines: Sendable {
         var key: Data?
         var value: Data?
         var milliseconds: Int64?
+        var version: UInt64 = 0
 
         /// - Throws: It isn't an object, or has something else in it.
         init(_ object: Value) throws {
@@ -122,6 +138,7 @@ struct SnapshotLines: Sendable {
                 case ("key", let text?): self.key = text
                 case ("value", let text?): self.value = text
                 case ("milliseconds", nil) where value.has(.integer): self.milliseconds = value.integer
+                case ("version", nil) where value.has(.integer): self.version = UInt64(clamping: value.integer)
                 case ("spaces", nil), ("end", nil): break
                 default: throw Problem.otherVersions
                 }

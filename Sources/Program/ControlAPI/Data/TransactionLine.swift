@@ -99,10 +99,13 @@ final class TransactionLine: Sendable {
     private func commitFirst(_ own: Member) async throws -> Answer {
         var random = SystemRandomNumberGenerator()
         var isAlone = false
-        for _ in 0..<DataAccess.attemptLimit {
+        let (owner, begin) = (random.next(), ContinuousClock.now)
+        for attempt in 1...DataAccess.attemptLimit {
             let pause = TimeAmount.microseconds(Int64.random(in: Self.pauseMicroseconds, using: &random))
             try await MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: pause) {}.futureResult.get()
-            switch await self.commit(own, isAlone ? [] : self.takeWaiting(with: own)) {
+            let elapsed = Int64((ContinuousClock.now - begin) / .milliseconds(1))
+            let priority = DataTransaction.Priority(owner: owner, attempt: attempt, elapsedMilliseconds: elapsed)
+            switch await self.commit(own, isAlone ? [] : self.takeWaiting(with: own), priority) {
             case .told(let result): return try result.get()
             case .overtaken: continue
             case .refusedTogether: isAlone = true
@@ -122,7 +125,7 @@ final class TransactionLine: Sendable {
     }
 
     /// Tells all others what came of theirs, or has them wait again.
-    private func commit(_ own: Member, _ others: [Waiting]) async -> Round {
+    private func commit(_ own: Member, _ others: [Waiting], _ priority: DataTransaction.Priority?) async -> Round {
         let members = [own] + others.map(\.member)
         var seen: Set<DataKey> = []
         let keys = members.flatMap(\.reads).filter { seen.insert($0).inserted }
@@ -132,7 +135,15 @@ final class TransactionLine: Sendable {
         do {
             batch = TransactionBatch(keys, try await self.data.rows(keys))
             while count < members.count, batch.add(members[count]) { count += 1 }
-            if !batch.transaction.operations.isEmpty { outcome = try await self.data.commit(batch.transaction) }
+            var transaction = batch.transaction
+            transaction.priority = priority
+            if !transaction.operations.isEmpty {
+                outcome = try await self.data.commit(transaction)
+            } else if priority != nil {
+                // This releases the reservation of an earlier attempt.
+                transaction.reads = []
+                _ = try? await self.data.commit(transaction)
+            }
         } catch {
             // Nobody knows more of the others.
             for other in others { other.continuation.resume(returning: .done(.failure(error))) }

@@ -136,30 +136,28 @@ extension DataBuiltins {
         _ reads: [DataTransaction.Read],
         _ operations: [DataTransaction.Operation],
         _ calls: DataCalls,
+        priority: DataTransaction.Priority? = nil,
         answering value: Value? = nil
     ) throws(EvaluationError.Code) -> DataOutcome {
         let tokens = self.locks.map { DataTransaction.Read($0.key, version: $0.token) }
         let renewals = self.locks.map {
             DataTransaction.Operation.renew($0.key, milliseconds: $0.leaseMilliseconds)
         }
-        let outcome = try self.commitOnce(tokens + reads, operations + renewals, calls, answering: value)
+        var transaction = DataTransaction(reads: tokens + reads, operations: operations + renewals)
+        transaction.priority = priority
+        let outcome = try self.commitOnce(transaction, calls, answering: value)
         if case .conflict(let read) = outcome, read < tokens.count { throw self.locks[read].lost }
         return outcome
     }
 
     private mutating func commitOnce(
-        _ reads: [DataTransaction.Read],
-        _ operations: [DataTransaction.Operation],
+        _ transaction: DataTransaction,
         _ calls: DataCalls,
         answering value: Value?
     ) throws(EvaluationError.Code) -> DataOutcome {
         var notes: [[UInt8]] = []
         if let value { notes = self.journal.notes(for: value) }
-        let outcome = try self.context.openData().commit(
-            DataTransaction(reads: reads, operations: operations),
-            noting: notes,
-            by: calls
-        )
+        let outcome = try self.context.openData().commit(transaction, noting: notes, by: calls)
         if case .done = outcome, !notes.isEmpty { self.journal.call = nil }
         return outcome
     }
@@ -228,7 +226,8 @@ extension DataBuiltins {
         let calls = try self.calls(lock.timeoutMilliseconds, at: range)
         do throws(EvaluationError.Code) {
             let token = DataTransaction.Read(held.key, version: held.token)
-            if case .conflict = try self.commitOnce([token], [.remove(held.key)], calls, answering: Value.nil) {
+            let release = DataTransaction(reads: [token], operations: [.remove(held.key)])
+            if case .conflict = try self.commitOnce(release, calls, answering: Value.nil) {
                 throw held.lost
             }
         } catch {

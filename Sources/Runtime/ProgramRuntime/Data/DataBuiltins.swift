@@ -212,13 +212,19 @@ struct DataBuiltins {
         }
         // An error that came of what isn't so any more isn't one.
         if error.code != .cancelled, !open.isReplayed, !open.isSettled, !open.calls.isOver,
-            let outcome = try? self.send(open.work.transactionReads, open.work.transactionChecks, open.calls),
+            let outcome = try? self.send(
+                open.work.transactionReads,
+                open.work.transactionChecks,
+                open.calls,
+                priority: open.priority
+            ),
             outcome.isOutdated
         {
             self.transaction?.retry()
             self.journal.retryTransaction()
             return true
         }
+        if error.code != .cancelled { open.releaseReservation() }
         if self.journal.isOn, error.code != .cancelled { self.journal.call = .end }
         try self.close(CallNote.Outcome(.nil), at: error.range)
         return false
@@ -244,17 +250,25 @@ struct DataBuiltins {
         answering value: Value,
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
-        guard let open = self.transaction, !open.isSettled else { return true }
+        guard self.transaction?.isSettled == false else {
+            self.transaction?.releaseReservation()
+            return true
+        }
+        let entropy = self.context.options.entropy
+        self.transaction?.updatePriority(entropy)
+        guard let open = self.transaction else { return true }
         do throws(EvaluationError.Code) {
             let checks = open.work.transactionChecks
             let operations = checks + open.work.transactionOperations
-            switch try self.send(open.work.transactionReads, operations, open.calls, answering: value) {
+            let reads = open.work.transactionReads
+            switch try self.send(reads, operations, open.calls, priority: open.priority, answering: value) {
             case .done: return true
             case .missing(let place) where open.work.finishes(at: place - checks.count): throw LeasedItem.lost
             case .conflict, .missing: try open.pause(for: builtin, self.context.options.entropy)
             case let outcome: throw DataCalls.refusal(outcome)
             }
         } catch {
+            if error != .cancelled { open.releaseReservation() }
             throw EvaluationError(error, at: range)
         }
         self.transaction?.retry()
@@ -285,7 +299,8 @@ extension ProgramTransaction {
             // Not an error of the program: another time it may work.
             throw .host(message: "\(builtin.name): \(reason)")
         }
-        guard self.tryCount > 1 else { return }
+        // Others wait for a transaction that has priority.
+        guard self.tryCount > 1, self.priority == nil else { return }
         let longest = min(1 << Int64(min(self.tryCount, 10)), Self.pauseMillisecondsLimit)
         self.calls.log.wait(for: Wakeup(), atMost: Int64(entropy.next() % UInt64(longest)))
     }

@@ -16,6 +16,10 @@ struct MapWatch {
     /// The row in which a job notes how far it is, for its next run.
     private var bookmark: DataKey?
     private(set) var seen: UInt64 = .max
+    private let keys = WatchedKeys()
+
+    /// Whether it starts at the bookmark of an earlier run, and has not fetched changes yet.
+    private var isResuming = false
 
     /// An eventually consistent map, and the position in the changes that this node has seen.
     private var eventual: (store: any EventualStore, collection: Int, position: UInt64)?
@@ -34,6 +38,7 @@ struct MapWatch {
             let store = try context.openEventual()
             let collection = try store.open(declaration)
             self.eventual = (store, collection, try store.changes(of: collection, after: nil).position)
+            for row in try store.scan(collection, prefix: []) { DataKey(map: self.map, row.key).map(self.keys.insert) }
             return
         }
         if case .cluster(let cluster) = context.options.actors {
@@ -42,47 +47,76 @@ struct MapWatch {
         if let bookmark, let row = try self.calls.row(bookmark),
             let seen = UInt64(String(decoding: row.value, as: UTF8.self))
         {
-            self.seen = seen
+            (self.seen, self.isResuming) = (seen, true)
         } else {
             _ = try self.next()
             try self.note(self.seen)
         }
+        try self.loadKeys()
     }
 
     private var calls: DataCalls { self.context.calls(self.writer) }
 
-    /// Some changes that the function hasn't heard of.
+    /// Reads the keys that the map has now.
+    private func loadKeys() throws(EvaluationError.Code) {
+        let space = DataKey.space(ofMap: self.map)
+        var last: DataKey?
+        while self.keys.isComplete {
+            let page = try self.calls.read(.rows(space: space, prefix: [], after: last)) {
+                try DataStore.rows(from: $0)
+            }
+            for (key, _) in page.elements { self.keys.insert(key) }
+            last = page.elements.last?.key
+            if page.isLast || last == nil { return }
+        }
+    }
+
+    /// Returns some changes that the function has not received.
+    ///
+    /// If the store no longer has them, it returns a removal for each key that has vanished, and then the newest values.
     mutating func next() throws(EvaluationError.Code) -> [MapChanges.Change] {
         guard self.eventual == nil else { return try self.nextEventual() }
         let (space, seen) = (DataKey.space(ofMap: self.map), self.seen)
         let answer = try self.calls.read(.changes(space: space, after: seen)) { try MapChanges(from: $0) }
         self.seen = answer.through
-        if let changes = answer.changes { return changes }
-        self.context.observer.log(
-            .warning,
-            "watch-map of \(self.map) fell behind: it gets the newest values, and may have missed removals"
-        )
-        return try self.calls.rows(in: space)
-            .filter { $0.row.version > seen && $0.row.version <= answer.through }
+        let isResuming = exchange(&self.isResuming, with: false)
+        if let changes = answer.changes {
+            self.keys.apply(changes)
+            return changes
+        }
+        // The previous run of the job knew keys that this run has never seen.
+        if isResuming { self.keys.markIncomplete() }
+        let rows = try self.calls.rows(in: space)
+        // The removals keep the old version, so that the bookmark does not advance before the values.
+        return self.removals(leaving: rows.map(\.key), version: seen)
+            + rows.filter { $0.row.version > seen && $0.row.version <= answer.through }
             .map { MapChanges.Change(key: $0.key, value: $0.row.value, version: $0.row.version) }
             .sorted { $0.version < $1.version }
     }
 
+    private func removals(leaving present: [DataKey], version: UInt64) -> [MapChanges.Change] {
+        let effect =
+            self.keys.isComplete
+            ? "it gets nil for each removed key, and then the newest values"
+            : "it gets the newest values, and may have missed removals"
+        self.context.observer.log(.warning, "watch-map of \(self.map) fell behind: \(effect)")
+        return self.keys.removals(leaving: present, version: version)
+    }
+
     private mutating func nextEventual() throws(EvaluationError.Code) -> [MapChanges.Change] {
         guard let (store, collection, position) = self.eventual else { return [] }
-        let changes = try store.changes(of: collection, after: position)
-        self.eventual?.position = changes.position
-        var rows = changes.rows ?? []
-        if changes.rows == nil {
-            self.context.observer.log(
-                .warning,
-                "watch-map of \(self.map) fell behind: it gets all current values, and may have missed removals"
-            )
+        let page = try store.changes(of: collection, after: position)
+        self.eventual?.position = page.position
+        var rows = page.rows ?? []
+        if page.rows == nil {
             rows = try store.scan(collection, prefix: []).sorted { $0.key.lexicographicallyPrecedes($1.key) }
         }
-        return rows.compactMap { row in
+        let changes = rows.compactMap { row in
             DataKey(map: self.map, row.key).map { MapChanges.Change(key: $0, value: row.value?.encoded, version: 0) }
         }
+        guard page.rows != nil else { return self.removals(leaving: changes.map(\.key), version: 0) + changes }
+        self.keys.apply(changes)
+        return changes
     }
 
     /// The function has heard of all changes up to this version.
