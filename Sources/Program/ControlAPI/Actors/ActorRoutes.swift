@@ -77,12 +77,13 @@ struct ActorRoutes {
             JSONValue([
                 "key": ActorAddress(key)?.key.map(ValueDocument.member),
                 "state": (try? ActorRecord(row.value)).map { ValueDocument.member($0.state) } ?? .null,
-                "letters": .count(store.extent(of: key).count),
+                "letters": .count(store.extent(of: key).waitingCount),
             ])
         }
         var mailboxSizes: [JSONValue]?
         if after == nil {
-            let mailboxes = store.queueSizes(in: space).filter { $0.count > 0 && $0.queue.key.starts(with: prefix) }
+            let mailboxes = store.extents(in: space).map { (queue: $0.queue, count: $0.extent.waitingCount) }
+                .filter { $0.count > 0 && $0.queue.key.starts(with: prefix) }
             let longest = mailboxes.sorted { ($1.count, $0.queue) < ($0.count, $1.queue) }.prefix(self.shownMailboxes)
             mailboxSizes = longest.map { mailbox, count in
                 JSONValue(["key": ActorAddress(mailbox)?.key.map(ValueDocument.member), "letters": .count(count)])
@@ -125,8 +126,10 @@ struct ActorRoutes {
         guard row != nil || member != nil || mailbox.count > 0 || !deadLetters.isEmpty else {
             throw Problem(
                 .notFound,
-                "can't find the actor \(address.type) of \(address.program): it has neither a state nor messages"
-                    + (address.key == nil ? "; add /KEY to the path unless it is a singleton" : "")
+                "can't find the actor \(address.type) of \(address.program): it has neither a state nor messages; "
+                    + (address.key == nil
+                        ? "add /KEY to the path unless it is a singleton"
+                        : "no message has started the actor of this key, or it has stopped")
             )
         }
         let record = row.flatMap { try? ActorRecord($0.value) }

@@ -30,16 +30,17 @@ struct ActorSurvey: Sendable {
         let spaces = Set(self.counts.map { ActorAddress.space(of: $0.program) })
         var longest: (queue: DataKey, count: Int)?
         var oldest: (queue: DataKey, number: UInt64)?
-        for (queue, count) in spaces.sorted().flatMap({ store.queueSizes(in: $0) }) where count > 0 {
+        for (queue, extent) in spaces.sorted().flatMap({ store.extents(in: $0) }) {
+            let count = extent.waitingCount
             if count > longest?.count ?? 0 { longest = (queue, count) }
-            if let number = store.extent(of: queue).first?.number, number < oldest?.number ?? .max {
+            if let number = extent.first?.number, number < oldest?.number ?? .max {
                 oldest = (queue, number)
             }
         }
         func mailbox(_ queue: DataKey?) -> Mailbox? {
             guard let queue, let address = ActorAddress(queue) else { return nil }
             let extent = store.extent(of: queue)
-            return Mailbox(address: address, letterCount: extent.count, first: extent.first)
+            return Mailbox(address: address, letterCount: extent.waitingCount, first: extent.first)
         }
         self.longest = mailbox(longest?.queue)
         self.oldest = mailbox(oldest?.queue)
@@ -52,6 +53,7 @@ struct ActorSurvey: Sendable {
                 "type": .string(count.type),
                 "actors": .count(count.actorCount),
                 "letters": .count(count.letterCount),
+                "delayedLetters": count.delayedCount > 0 ? .count(count.delayedCount) : nil,
                 "deadLetters": .count(count.deadLetterCount),
             ])
         }
