@@ -35,7 +35,7 @@ extension SimulateCommand {
             var report = ActorStoryReport(path: self.program.job, search: search, conditions: conditions)
             if self.loseMemory { report.flags = " --lose-memory" }
             if self.json { console.write(report.document.text) } else { console.write(text: report.text) }
-            return search.finding == nil ? .done : .failed
+            return search.finding == nil && !search.failsEveryRun ? .done : .failed
         } catch {
             switch error {
             case .refused(let diagnostics):

@@ -43,6 +43,10 @@ struct ActorStoryReport {
             text = "\(self.search.runCount) runs, and no invariant broke\n"
             text += "in \(self.search.refusalCount) of them a message failed; the first: \(refusal)\n"
         }
+        if self.search.failsEveryRun {
+            text +=
+                "error: the simulation fails because a message failed in every run; fix its clause, or catch the error\n"
+        }
         guard self.search.cutCount > 0 else { return text }
         let count = self.search.cutCount == self.search.runCount ? "all" : "\(self.search.cutCount)"
         return text + "\(count) of them were ended after \(SimulatedActors.changesLimit) changes: the program goes on\n"
@@ -70,7 +74,10 @@ struct ActorStoryReport {
             .init("runs", .integer(Int64(self.search.runCount))),
             .init("endedRuns", .integer(Int64(self.search.cutCount))),
             .init("runsWithFailedMessages", .integer(Int64(self.search.refusalCount))),
-            .init("failure", .text(finding?.failure.title)),
+            .init(
+                "failure",
+                .text(finding?.failure.title ?? (self.search.failsEveryRun ? "a message failed in every run" : nil))
+            ),
             .init("reason", .text(finding.map { self.end(of: $0.failure) })),
             .init("seed", finding?.seed.map { .integer(Int64(bitPattern: $0)) } ?? .null),
             .init("story", .array((finding?.story ?? []).map(Self.document))),
