@@ -70,7 +70,7 @@ package struct DataTransaction: Hashable, Sendable {
     package var reads: [Read]
     package var operations: [Operation]
 
-    /// Nil unless the transaction has lost several conflicts. Since form 4.
+    /// Nil unless the transaction has lost several conflicts; since form 4.
     package var priority: Priority?
 
     package static let readsLimit = 4_096

@@ -9,7 +9,7 @@ struct StoreClock: Sendable {
         var earliest: Int64
         var latest: Int64
 
-        /// How far the clock has been set back. A later step forward by as much is a correction, and not elapsed time.
+        /// How far the clock has been set back; a later step forward by as much is a correction, and not elapsed time.
         var setback: Int64 = 0
     }
 
