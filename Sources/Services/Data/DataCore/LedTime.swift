@@ -118,7 +118,8 @@ package struct LedTime: Sendable {
         }
         let isDue =
             store.needsTick(after: store.clock.time(after: tick, from: store.time) - store.time)
-            || Self.isSilent(store, for: elapsed) || !tick.readings.allSatisfy { store.clock.knows($0.node) }
+            || Self.isSilent(store, for: elapsed)
+            || !tick.readings.allSatisfy { store.clock.fits($0, at: store.time + elapsed) }
         return isDue ? .clockTick(tick) : nil
     }
 

@@ -34,7 +34,12 @@ struct StoreClock: Sendable {
     /// Whether a command of ``DataCommand/clockForm`` has left any state here.
     var isEmpty: Bool { self.offsets.isEmpty && self.proposals.isEmpty }
 
-    func knows(_ node: UInt32) -> Bool { self.offsets[node] != nil }
+    /// Whether a reading fits the offset of its clock at this time; otherwise the clock is new, or has stepped.
+    func fits(_ reading: ClockReading, at time: Int64) -> Bool {
+        guard let offset = self.offsets[reading.node] else { return false }
+        return reading.latest - time >= offset.earliest - Self.toleranceMilliseconds
+            && reading.earliest - time <= offset.latest + Self.toleranceMilliseconds
+    }
 
     /// Returns the time after a tick: the latest that the leader's measurement or a majority of the clocks confirms.
     func time(after tick: ClockTick, from time: Int64) -> Int64 {
@@ -67,6 +72,7 @@ struct StoreClock: Sendable {
         if tick.readings.count < tick.majority || earlier.count + tick.readings.count > 2 * ClockTick.readingsLimit {
             self.offsets = [:]
         }
+        if tick.milliseconds == nil { self.discountAbsentClocks(tick, now: now) }
         let measured = Self.measured(by: tick, from: before)
         for reading in tick.readings {
             var offset = Offset(earliest: reading.earliest - now, latest: reading.latest - now)
@@ -83,6 +89,20 @@ struct StoreClock: Sendable {
             // If the proposer's clock has stepped, the later of the two estimates is the safe one.
             let offset = [earlier, self.offsets].compactMap { $0[proposal.reading.node]?.earliest }.min()
             return (proposal.versions, offset.map { min(max(proposal.reading.latest - $0, before), now) } ?? now)
+        }
+    }
+
+    /// Keeps the absent clocks from confirming time that this tick has left out, together with one clock that jumps later.
+    private mutating func discountAbsentClocks(_ tick: ClockTick, now: Int64) {
+        let estimates = tick.readings.compactMap { reading in
+            self.offsets[reading.node].map { reading.earliest - $0.latest }
+        }
+        let omitted = max((estimates.max() ?? now) - now, 0)
+        let isKnown = estimates.count >= tick.majority && omitted <= Self.toleranceMilliseconds
+        for (node, offset) in self.offsets where !tick.readings.contains(where: { $0.node == node }) {
+            let latest = min(offset.latest + omitted, ClockReading.range.upperBound)
+            self.offsets[node] =
+                isKnown ? Offset(earliest: offset.earliest, latest: latest, setback: offset.setback) : nil
         }
     }
 
