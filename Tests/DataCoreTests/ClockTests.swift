@@ -56,6 +56,8 @@ private struct ClockedCluster {
         }
     }
 
+    mutating func suspend(for milliseconds: Int64) { self.now += milliseconds }
+
     /// Lets a node take over after some time without a leader.
     mutating func elect(_ node: Int, after milliseconds: Int64) {
         self.now += milliseconds
@@ -93,6 +95,16 @@ private struct ClockedCluster {
 
         #expect(cluster.store["a/short"] == nil)
         #expect(cluster.store["a/long"] != nil)
+    }
+
+    @Test func `a deadline passes while the leader is suspended before its next tick`() throws {
+        var cluster = try Self.started(errors: [0])
+        try cluster.put("a/x", milliseconds: 2_000)
+
+        cluster.suspend(for: 2_500)
+        try cluster.run(steps: 1)
+
+        #expect(cluster.store["a/x"] == nil)
     }
 
     @Test func `a new leader is current only after its first tick`() throws {

@@ -78,6 +78,8 @@ package struct LedTime: Sendable {
         if since == nil { self.hasCaughtUp = false }
         self.leading = (since ?? now, now)
         guard self.proposedAt == nil else { return nil }
+        // A pause is treated like an election, so that deadlines which were not started before it lose no time.
+        if let last, last.at < since ?? now, voters?.usesClocks == true { self.last = nil }
         let elapsed = self.last.flatMap { $0.tick == store.lastTick ? now - $0.at : nil }
         // In a busy store the next tick is always due, so it is enough that one has left nothing overdue.
         if !self.hasCaughtUp, elapsed != nil, let last, last.at >= since ?? now, !store.needsTick(after: 0) {
