@@ -219,6 +219,11 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
     case members
     case clearTimer
     case cancelTimer
+    case second
+    case frequencies
+    case fnil
+    case addTime
+    case truncateTime
 }
 
 extension Builtin {
