@@ -18,6 +18,8 @@ package struct TimePattern: Hashable, Sendable {
         case halfDay
         /// So many digits of the second's fraction.
         case fraction(digits: Int)
+        /// A point or a comma and the fraction after it, which is read with any number of digits, or may be absent.
+        case decimals(separator: UInt8, digits: Int)
         /// `Feb`, or `February`.
         case monthName(isFull: Bool)
         /// `Thu`, or `Thursday`.
@@ -56,17 +58,23 @@ package struct TimePattern: Hashable, Sendable {
                 self.fields += run.map { .literal($0) }
             }
         }
+        self.mergeDecimals()
     }
 
-    /// Why no text can be read by it, although one can be written.
-    package var readingProblem: Problem? {
-        let hasHalf = self.fields.contains(.halfDay)
-        let hasHalfHour = self.fields.contains { if case .halfDayHour = $0 { true } else { false } }
-        guard hasHalfHour, !hasHalf else { return nil }
-        return Problem(
-            message: "has hh, an hour from 1 to 12, but no a for AM or PM",
-            help: "write HH for hours from 0 to 23"
-        )
+    /// Replaces a separator and a fraction after the seconds by one field, unless a number follows directly.
+    private mutating func mergeDecimals() {
+        var merged: [Field] = []
+        for (index, field) in self.fields.enumerated() {
+            guard case .fraction(let digits) = field, case .literal(let separator)? = merged.last,
+                separator == UInt8(ascii: ".") || separator == UInt8(ascii: ","),
+                case .second? = merged.dropLast().last, self.fields[(index + 1)...].first?.isNumeric != true
+            else {
+                merged.append(field)
+                continue
+            }
+            merged[merged.count - 1] = .decimals(separator: separator, digits: digits)
+        }
+        self.fields = merged
     }
 
     private mutating func addQuoted(_ rest: inout ArraySlice<UInt8>) throws(Problem) {

@@ -6,8 +6,8 @@ internal import Platform
 
 /// Brings a program together with the time zones of the machine that runs it.
 package enum ProgramTimeZones {
-    /// More than there are.
-    private static let countLimit = 1_000
+    /// The number of strings that are tried as names of zones; about as many as fit into a submitted program.
+    private static let countLimit = 200_000
 
     /// The zones that a program may ask for: those that are written in it or given as parameters.
     ///

@@ -40,6 +40,34 @@ extension Workspace {
         return try self.takeScratch()
     }
 
+    /// `(add-time time amount unit [zone])` and `(truncate-time time unit [zone])`.
+    mutating func performCalendar(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
+        let time = try self.integer(arguments[0], builtin)
+        let amount = builtin == .addTime ? try self.integer(arguments[1], builtin) : nil
+        let unitIndex = amount == nil ? 1 : 2
+        let unit = try self.calendarUnit(arguments[unitIndex], builtin)
+        let zone = try self.clock(arguments.count > unitIndex + 1 ? arguments[unitIndex + 1] : .nil, builtin)
+        var clock = zone ?? TimeMemory.universalClock
+        let result = if let amount { clock.adding(amount, unit, to: time) } else { clock.truncating(time, to: unit) }
+        // The clock has cached the period, which the next record probably needs too.
+        if zone != nil { self.times.clock = clock }
+        guard let result else {
+            throw .invalidArgument(operation: builtin.name, reason: "the year is outside 0 to 9999")
+        }
+        return Value(result)
+    }
+
+    private mutating func calendarUnit(_ value: Value, _ builtin: Builtin) throws(Code) -> CalendarUnit {
+        guard value.isText else { throw self.mismatch(builtin, TypeName.symbol, value) }
+        if let known = self.times.units.first(where: { value.text.equals($0.name) }) { return known.unit }
+        guard let unit = CalendarUnit(name: value.text.string) else {
+            let reason = "there is no unit \(value.text.string); \(CalendarUnit.advice)"
+            throw .invalidArgument(operation: builtin.name, reason: reason)
+        }
+        self.times.units.append((value.text.array, unit))
+        return unit
+    }
+
     /// Patterns are mostly the same for every record.
     private mutating func timePattern(_ value: Value, _ builtin: Builtin) throws(Code) -> TimePattern {
         let text = try self.text(value, builtin)
@@ -81,6 +109,10 @@ struct TimeMemory {
     var patternReader = Builtin.formatTime
     var clock: ZoneClock?
     var clockText: [UInt8] = []
+    /// The units that have been used, of which each has two spellings.
+    var units: [(name: [UInt8], unit: CalendarUnit)] = []
+
+    static let universalClock = ZoneClock(TimeZoneRules(name: "UTC", offset: 0))
 
     /// `2024-02-29T12:30:00.000Z`.
     static let standardPattern: TimePattern = {

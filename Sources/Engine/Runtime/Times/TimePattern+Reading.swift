@@ -1,95 +1,149 @@
 internal import FluentSyntax
 
 extension TimePattern {
-    /// What a text says that fits exactly, or nil; the names of `zone` are known beside those that mean one everywhere.
+    /// Reads a text that matches the pattern, and returns nil for any other; the text may contain the name of `zone`.
     func reading(of text: Bytes, in zone: TimeZoneRules?) -> TimeReading? {
         var reader = PatternReader(text, zone)
         for field in self.fields {
             guard reader.read(field) else { return nil }
         }
-        return reader.reading
+        return reader.finish()
     }
 }
 
 /// Reads the fields of a ``TimePattern`` one after the other.
+///
+/// If the text has a component twice, both values must agree.
 private struct PatternReader {
     private var cursor: TimeCursor
     private let zone: TimeZoneRules?
     private var time = CalendarTime()
+    /// One bit for each component that has been read.
+    private var seen: UInt8 = 0
     private var offset: Int?
+    private var abbreviation: TimeWord?
     private var weekday: Int?
     private var halfDayHour: Int?
-    private var isAfternoon = false
+    private var isAfternoon: Bool?
+    private var shortYear: Int?
 
     init(_ text: Bytes, _ zone: TimeZoneRules?) {
         self.cursor = TimeCursor(text)
         self.zone = zone
     }
 
-    /// Nil where something is left, or the parts are no time together.
-    var reading: TimeReading? {
-        var time = self.time
+    /// Returns nil if text is left over, or if the components do not form a valid time.
+    mutating func finish() -> TimeReading? {
         if let hour = self.halfDayHour {
-            guard (1...12).contains(hour) else { return nil }
-            time.hour = hour % 12 + (self.isAfternoon ? 12 : 0)
+            guard (1...12).contains(hour), self.set(.hour, to: hour % 12 + (self.isAfternoon == true ? 12 : 0)) else {
+                return nil
+            }
         }
-        guard self.cursor.isAtEnd, let local = time.milliseconds else { return nil }
+        if let year = self.shortYear, self.set(.year, to: CalendarTime.fullYear(year)) == false {
+            guard self.time.year % 100 == year else { return nil }
+        }
+        guard self.cursor.isAtEnd, let local = self.time.milliseconds else { return nil }
         if let weekday = self.weekday, weekday != CalendarTime.weekday(ofDay: CalendarTime.day(of: local)) {
             return nil
         }
-        return TimeReading(local: local, offset: self.offset)
+        return TimeReading(local: local, offset: self.offset, abbreviation: self.abbreviation)
     }
 
     mutating func read(_ field: TimePattern.Field) -> Bool {
+        var number = 0
         switch field {
         case .literal(UInt8(ascii: " ")): return self.cursor.takeSpaces()
         case .literal(let byte): return self.cursor.take(byte)
-        case .year(let isShort):
-            guard self.cursor.digits(isShort ? 2 : 4, into: &self.time.year) else { return false }
-            if isShort { self.time.year = CalendarTime.fullYear(self.time.year) }
-            return true
-        case .month(let isPadded): return self.cursor.number(isPadded, into: &self.time.month)
-        case .day(let isPadded): return self.cursor.number(isPadded, into: &self.time.day)
-        case .hour(let isPadded): return self.cursor.number(isPadded, into: &self.time.hour)
-        case .minute(let isPadded): return self.cursor.number(isPadded, into: &self.time.minute)
-        case .second(let isPadded): return self.cursor.number(isPadded, into: &self.time.second)
+        case .year(isShort: true): return self.cursor.digits(2, into: &number) && self.shortYear.agree(on: number)
+        case .year: return self.cursor.digits(4, into: &number) && self.set(.year, to: number)
+        case .month(let isPadded): return self.cursor.number(isPadded, into: &number) && self.set(.month, to: number)
+        case .day(let isPadded): return self.cursor.number(isPadded, into: &number) && self.set(.day, to: number)
+        case .hour(let isPadded): return self.cursor.number(isPadded, into: &number) && self.set(.hour, to: number)
+        case .minute(let isPadded): return self.cursor.number(isPadded, into: &number) && self.set(.minute, to: number)
+        case .second(let isPadded): return self.cursor.number(isPadded, into: &number) && self.set(.second, to: number)
         case .halfDayHour(let isPadded):
-            var hour = 0
-            guard self.cursor.number(isPadded, into: &hour) else { return false }
-            self.halfDayHour = hour
-            return true
+            return self.cursor.number(isPadded, into: &number) && self.halfDayHour.agree(on: number)
         case .halfDay:
             let word = self.cursor.word()
-            self.isAfternoon = word == .afternoon
-            return self.isAfternoon || word == .morning
-        case .fraction(let count):
-            return self.cursor.digitCount >= count && self.cursor.fraction(count, into: &self.time.millisecond)
+            return (word == .afternoon || word == .morning) && self.isAfternoon.agree(on: word == .afternoon)
+        case .fraction(let count): return self.cursor.fraction(count, into: &number) && self.set(.fraction, to: number)
+        case .decimals(let separator, _):
+            // Databases drop trailing zeros, and the separator too if no digit remains.
+            guard self.cursor.next == separator, self.cursor.byte(after: 1) &- 0x30 < 10 else { return true }
+            self.cursor.skip(1)
+            return self.cursor.fraction(of: 1_000, into: &number) && self.set(.fraction, to: number)
         case .monthName(let isFull):
-            guard let place = self.cursor.name(isFull, in: TimeWord.months) else { return false }
-            self.time.month = place + 1
-            return true
+            guard let index = self.cursor.name(isFull, in: TimeWord.months) else { return false }
+            return self.set(.month, to: index + 1)
         case .weekday(let isFull):
-            self.weekday = self.cursor.name(isFull, in: TimeWord.weekdays)
-            return self.weekday != nil
-        case .offset:
-            if self.cursor.take(UInt8(ascii: "Z")) { self.offset = 0 }
-            return self.offset != nil || self.cursor.zoneOffset(into: &self.offset)
-        case .zoneAbbreviation, .zoneName: return self.readZone()
+            guard let index = self.cursor.name(isFull, in: TimeWord.weekdays) else { return false }
+            return self.weekday.agree(on: index)
+        case .offset: return self.cursor.take(UInt8(ascii: "Z")) ? self.offset.agree(on: 0) : self.readOffset()
+        case .zoneAbbreviation: return self.readZone(prefersName: false)
+        case .zoneName: return self.readZone(prefersName: true)
         }
     }
 
-    /// A name or an offset.
-    private mutating func readZone() -> Bool {
-        if self.cursor.next == UInt8(ascii: "+") || self.cursor.next == UInt8(ascii: "-") {
-            return self.cursor.zoneOffset(into: &self.offset)
+    /// Stores a component; returns false, and keeps the earlier value, if it was read before with a different one.
+    @inline(__always)
+    private mutating func set(_ component: TimePattern.Component, to number: Int) -> Bool {
+        let bit = UInt8(1) << UInt8(truncatingIfNeeded: component.rawValue)
+        if self.seen & bit != 0 { return self.time[component] == number }
+        self.seen |= bit
+        self.time[component] = number
+        return true
+    }
+
+    private mutating func readOffset() -> Bool {
+        var seconds: Int?
+        guard self.cursor.zoneOffset(into: &seconds), let seconds else { return false }
+        return self.offset.agree(on: seconds)
+    }
+
+    /// Reads an offset, an abbreviation, or the name of the given zone.
+    private mutating func readZone(prefersName: Bool) -> Bool {
+        if self.cursor.next == UInt8(ascii: "+") || self.cursor.next == UInt8(ascii: "-") { return self.readOffset() }
+        // `CET` is the name of a zone that has summer time, and also the abbreviation of its winter time.
+        if let zone = self.zone, prefersName || TimeWord(zone.name).zoneOffset == nil, self.cursor.take(zone.name) {
+            return true
         }
-        // The zone that is meant anyway says more than an offset.
-        if let zone = self.zone, self.cursor.take(zone.name) { return true }
-        let start = self.cursor
-        guard let word = self.cursor.word() else { return false }
-        self.offset =
-            self.zone?.offset(abbreviated: start.text.slice(start.offset, self.cursor.offset)) ?? word.zoneOffset
-        return self.offset != nil
+        guard let word = self.cursor.word(), word.mayBeZone else { return false }
+        return word.isUniversal ? self.offset.agree(on: 0) : self.abbreviation.agree(on: word)
+    }
+}
+
+extension Optional where Wrapped: Equatable {
+    /// Stores the first value, and returns whether a later one equals it.
+    fileprivate mutating func agree(on value: Wrapped) -> Bool {
+        if self == nil { self = value }
+        return self == value
+    }
+}
+
+extension CalendarTime {
+    fileprivate subscript(component: TimePattern.Component) -> Int {
+        get {
+            switch component {
+            case .year: self.year
+            case .month: self.month
+            case .day: self.day
+            case .hour: self.hour
+            case .minute: self.minute
+            case .second: self.second
+            case .fraction: self.millisecond
+            }
+        }
+        set {
+            switch component {
+            case .year: self.year = newValue
+            case .month: self.month = newValue
+            case .day: self.day = newValue
+            case .hour: self.hour = newValue
+            case .minute: self.minute = newValue
+            case .second: self.second = newValue
+            case .fraction: self.millisecond = newValue
+            }
+        }
     }
 }
 
@@ -132,6 +186,8 @@ extension TimeCursor {
     fileprivate mutating func take(_ name: String) -> Bool {
         let bytes = name.utf8
         guard !bytes.isEmpty, zip(0..., bytes).allSatisfy({ self.byte(after: $0) == $1 }) else { return false }
+        // `NZ` is not the start of `NZDT`.
+        guard !(0x61...0x7A).contains(self.byte(after: bytes.count) | 0x20) else { return false }
         self.skip(bytes.count)
         return true
     }

@@ -16,11 +16,10 @@ extension TimePattern {
             case .minute(let isPadded): buffer.append(time.minute, digits: isPadded ? 2 : 1)
             case .second(let isPadded): buffer.append(time.second, digits: isPadded ? 2 : 1)
             case .halfDay: buffer.append(time.hour < 12 ? "AM" : "PM")
-            case .fraction(let count):
-                // Times are as exact as milliseconds.
-                let shown = [100, 10, 1][min(count, 3) - 1]
-                buffer.append(time.millisecond / shown, digits: min(count, 3))
-                for _ in 3..<max(count, 3) { buffer.append(0x30) }
+            case .fraction(let count): buffer.append(milliseconds: time.millisecond, digits: count)
+            case .decimals(let separator, let count):
+                buffer.append(separator)
+                buffer.append(milliseconds: time.millisecond, digits: count)
             case .monthName(let isFull): buffer.append(CalendarTime.monthNames[time.month - 1], isFull: isFull)
             case .weekday(let isFull):
                 buffer.append(CalendarTime.weekdayNames[CalendarTime.weekday(ofDay: day)], isFull: isFull)
@@ -50,17 +49,26 @@ extension ByteBuffer {
         NumberText.append(magnitude: UInt64(number), to: &self)
     }
 
+    /// Digits below a millisecond are zeros.
+    fileprivate mutating func append(milliseconds: Int, digits count: Int) {
+        self.append(milliseconds / (count == 1 ? 100 : count == 2 ? 10 : 1), digits: min(count, 3))
+        for _ in 3..<max(count, 3) { self.append(0x30) }
+    }
+
     fileprivate mutating func append(_ name: String, isFull: Bool) {
         for byte in name.utf8.prefix(isFull ? .max : 3) { self.append(byte) }
     }
 
-    /// Seconds, which clocks had before there were zones, are left out.
+    /// Seconds are written if the offset has any, because the text would otherwise mean a different time.
     fileprivate mutating func append(offset: Int, hasMinutes: Bool, hasColon: Bool) {
         self.append(UInt8(ascii: offset < 0 ? "-" : "+"))
         let minutes = abs(offset) / 60
         self.append(minutes / 60, digits: 2)
-        guard hasMinutes || minutes % 60 != 0 else { return }
+        guard hasMinutes || offset % 3_600 != 0 else { return }
         if hasColon { self.append(UInt8(ascii: ":")) }
         self.append(minutes % 60, digits: 2)
+        guard offset % 60 != 0 else { return }
+        if hasColon { self.append(UInt8(ascii: ":")) }
+        self.append(abs(offset) % 60, digits: 2)
     }
 }

@@ -4,6 +4,8 @@ struct TimeReading {
     var local: Int64
     /// By how many seconds the clock is ahead of UTC; nil where the text doesn't say.
     var offset: Int?
+    /// The abbreviation of a zone, such as `PST`; it applies only if there is no offset.
+    var abbreviation: TimeWord?
     /// Whether it was the 61st second of a minute: it counts as the first of the next.
     var isLeapSecond = false
 
@@ -12,6 +14,9 @@ struct TimeReading {
         let moment: Int64
         if let offset = self.offset {
             moment = self.local - Int64(offset) * 1_000
+        } else if let abbreviation = self.abbreviation {
+            guard let offset = self.offset(of: abbreviation, in: zone?.rules) else { return nil }
+            moment = self.local - Int64(offset) * 1_000
         } else {
             moment = zone?.moment(ofLocal: self.local) ?? self.local
         }
@@ -19,6 +24,17 @@ struct TimeReading {
         let day = CalendarTime.millisecondsPerDay
         if self.isLeapSecond, (moment % day + day) % day >= 1_000 { return nil }
         return moment
+    }
+
+    /// The zone decides first, because `PST` is eight hours ahead of UTC in Manila and eight behind in California.
+    @inline(never)
+    private func offset(of abbreviation: TimeWord, in zone: TimeZoneRules?) -> Int? {
+        guard let zone else { return abbreviation.zoneOffset }
+        if let offset = zone.offset(of: abbreviation, nearLocal: self.local) { return offset }
+        guard let usual = abbreviation.zoneOffset, !zone.uses(abbreviation, forOtherOffsetThan: usual) else {
+            return nil
+        }
+        return usual
     }
 }
 
@@ -161,8 +177,16 @@ struct TimeWord: Hashable {
     static let morning = TimeWord("am")
     static let afternoon = TimeWord("pm")
     private static let zulu = TimeWord("z")
+    private static let universalNames = ["z", "utc", "gmt", "ut"].map { TimeWord($0) }
+    private static let timeModifiers = ["am", "pm", "bc", "bce"].map { TimeWord($0) }
 
-    /// Seconds ahead of UTC, for zones that mean one thing everywhere: CST and IST, for instance, don't.
+    /// Whether it means UTC in every zone.
+    var isUniversal: Bool { Self.universalNames.contains(self) }
+
+    /// False for words that change the meaning of a time, and so must not be skipped as the name of a zone.
+    var mayBeZone: Bool { !Self.timeModifiers.contains(self) }
+
+    /// Seconds ahead of UTC, in the usual meaning of an abbreviation; CST and IST, for instance, have none.
     var zoneOffset: Int? {
         if self == Self.zulu { return 0 }
         guard self.count >= 2, let hours = Self.zoneHours.first(where: { $0.name == self })?.hours else { return nil }

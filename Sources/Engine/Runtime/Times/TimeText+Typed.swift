@@ -24,7 +24,7 @@ extension TimeText {
             self.cursor = afternoon
         }
         guard self.zone(), self.cursor.isAtEnd else { return nil }
-        return TimeReading(local: midnight + Int64(time), offset: self.offset, isLeapSecond: self.isLeapSecond)
+        return self.reading(local: midnight + Int64(time))
     }
 
     /// A time of day whose hour may have one digit.

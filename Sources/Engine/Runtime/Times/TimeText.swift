@@ -4,7 +4,8 @@
 struct TimeText {
     var cursor: TimeCursor
     private(set) var offset: Int?
-    private(set) var isLeapSecond = false
+    private var abbreviation: TimeWord?
+    private var isLeapSecond = false
     private var hasZoneName = false
     /// Behind `GMT`, of which `GMT+0100` is made.
     private var mayHaveOffset = true
@@ -30,6 +31,12 @@ struct TimeText {
         return reader.names()
     }
 
+    /// Combines a local time with what has been read about its zone.
+    @inline(__always)
+    func reading(local: Int64) -> TimeReading {
+        TimeReading(local: local, offset: self.offset, abbreviation: self.abbreviation, isLeapSecond: self.isLeapSecond)
+    }
+
     // MARK: Numbers
 
     /// ISO 8601 and what is like it.
@@ -45,8 +52,9 @@ struct TimeText {
         } else if self.cursor.offset != 8 || self.cursor.digitCount != 6 {
             return nil
         }
-        guard let time = self.timeOfDay(), self.zone(), self.cursor.isAtEnd else { return nil }
-        return TimeReading(local: midnight + Int64(time), offset: self.offset, isLeapSecond: self.isLeapSecond)
+        let isISO = separator != UInt8(ascii: " ")
+        guard let time = self.timeOfDay(isISO: isISO), self.zone(), self.cursor.isAtEnd else { return nil }
+        return self.reading(local: midnight + Int64(time))
     }
 
     /// A date, in days since 1970.
@@ -101,8 +109,10 @@ struct TimeText {
     // MARK: Time of day
 
     /// Milliseconds since midnight, with colons or without, and as exact as it is written.
+    ///
+    /// Only ISO 8601 has fractions of hours and minutes. Elsewhere, `12.30` is more likely to mean 12:30 than 12:18.
     @inline(__always)
-    mutating func timeOfDay() -> Int? {
+    mutating func timeOfDay(isISO: Bool = false) -> Int? {
         var (hour, minute, second, fraction) = (0, 0, 0, 0)
         guard self.cursor.digits(2, into: &hour) else { return nil }
         var unit = 3_600_000
@@ -116,7 +126,7 @@ struct TimeText {
             }
         }
         if self.cursor.take(UInt8(ascii: ".")) || self.cursor.take(UInt8(ascii: ",")),
-            !self.cursor.fraction(of: unit, into: &fraction)
+            !(isISO || unit == 1_000) || !self.cursor.fraction(of: unit, into: &fraction)
         {
             return nil
         }
@@ -164,18 +174,18 @@ struct TimeText {
     }
 
     private mutating func zoneName(_ name: TimeWord) -> Bool {
-        guard !self.hasZoneName else { return false }
+        guard !self.hasZoneName, name.mayBeZone else { return false }
         self.hasZoneName = true
         // Behind a number it is for people, and may be the name of any zone.
         if self.offset != nil { return true }
-        self.offset = name.zoneOffset
+        if name.isUniversal { self.offset = 0 } else { self.abbreviation = name }
         self.mayHaveOffset = self.offset == 0 && name.count > 1
-        return self.offset != nil
+        return true
     }
 
     /// What is said of a zone whose offset is known.
     private mutating func comment(until end: UInt8) -> Bool {
-        guard self.offset != nil else { return false }
+        guard self.hasZoneName || self.offset != nil else { return false }
         while !self.cursor.isAtEnd {
             let byte = self.cursor.next
             _ = self.cursor.take(byte)
@@ -275,11 +285,7 @@ extension TimeText {
         else { return nil }
         let days = CalendarTime.days(year, month, day)
         if let weekday = date.weekday, weekday != CalendarTime.weekday(ofDay: days) { return nil }
-        return TimeReading(
-            local: days * CalendarTime.millisecondsPerDay + Int64(date.time ?? 0),
-            offset: self.offset,
-            isLeapSecond: self.isLeapSecond
-        )
+        return self.reading(local: days * CalendarTime.millisecondsPerDay + Int64(date.time ?? 0))
     }
 }
 

@@ -53,6 +53,9 @@ package struct TimeZoneRules: Hashable, Sendable {
         }
         try reader.skip(short.byteCount(timeBytes: 4))
         let header = try reader.header()
+        guard header.leapCount == 0 else {
+            throw Problem(message: "its times include leap seconds; write the name without right/")
+        }
         (self.changes, self.types) = try reader.table(header)
         self.rule = try reader.rule()
     }
@@ -82,10 +85,36 @@ package struct TimeZoneRules: Hashable, Sendable {
         return (milliseconds - (rest < 0 ? rest + 1_000 : rest)) / 1_000
     }
 
-    /// By how much clocks are ahead that show such a name, where all of the newest that do agree.
-    func offset(abbreviated name: Bytes) -> Int? {
-        let types = (self.rule?.types ?? []) + self.types.reversed()
-        return types.first { $0.abbreviation.utf8.elementsEqual(name.array) }?.offset
+    /// The offset of the period with this abbreviation that is nearest to a local time, within a year of it.
+    ///
+    /// The offset of an abbreviation can change: `MSK` was four hours ahead of UTC from 2011 to 2014.
+    func offset(of abbreviation: TimeWord, nearLocal local: Int64) -> Int? {
+        let second = Self.second(of: local)
+        return self.offset(of: abbreviation, near: second, within: Int64(YearlyClockRule.offsetLimit))
+            ?? self.offset(of: abbreviation, near: second, within: 366 * 86_400)
+    }
+
+    private func offset(of abbreviation: TimeWord, near local: Int64, within seconds: Int64) -> Int? {
+        var nearest: (distance: Int64, offset: Int)?
+        var period = self.period(at: local - seconds)
+        for _ in 0..<Self.searchedPeriodLimit {
+            if TimeWord(period.type.abbreviation) == abbreviation {
+                let moment = local - Int64(period.type.offset)
+                let distance = max(period.start - moment, moment - period.end + 1, 0)
+                if distance < nearest?.distance ?? .max { nearest = (distance, period.type.offset) }
+            }
+            guard period.end <= local + seconds else { break }
+            period = self.period(at: period.end)
+        }
+        return nearest?.offset
+    }
+
+    /// More periods than any zone has had in two years.
+    private static let searchedPeriodLimit = 32
+
+    /// Whether the zone has ever used an abbreviation for a different offset.
+    func uses(_ abbreviation: TimeWord, forOtherOffsetThan offset: Int) -> Bool {
+        self.types.contains { $0.offset != offset && TimeWord($0.abbreviation) == abbreviation }
     }
 }
 
@@ -126,6 +155,24 @@ package struct ZoneClock: Sendable {
             period = self.rules.period(at: period.end)
         }
         return local - Int64(before) * 1_000
+    }
+
+    /// The start of the period that contains the time last passed to ``set(to:)``, in milliseconds.
+    var periodStart: Int64 { self.period.start * 1_000 }
+
+    /// Like ``moment(ofLocal:)``, but a repeated time keeps the current offset if it can.
+    func moment(ofLocalKeepingOffset local: Int64) -> Int64 {
+        let moment = local - Int64(self.offset) * 1_000
+        let second = TimeZoneRules.second(of: moment)
+        if second >= self.period.start, second < self.period.end { return moment }
+        return self.rules.period(at: second).type.offset == self.offset ? moment : self.moment(ofLocal: local)
+    }
+
+    /// The first time at which the clock shows `local` or a later time.
+    func firstMoment(reaching local: Int64) -> Int64 {
+        let moment = self.moment(ofLocal: local)
+        let period = self.rules.period(at: TimeZoneRules.second(of: moment))
+        return moment + Int64(period.type.offset) * 1_000 == local ? moment : period.start * 1_000
     }
 
     /// More than any clock has been changed within two days.

@@ -28,8 +28,6 @@ struct YearlyClockRule: Hashable, Sendable {
     private let standard: TimeZoneRules.ClockType
     private var summer: Summer?
 
-    var types: [TimeZoneRules.ClockType] { [self.standard] + (self.summer.map { [$0.type] } ?? []) }
-
     // MARK: Periods
 
     /// The period that a time lies in; what is before `start` isn't the rule's.

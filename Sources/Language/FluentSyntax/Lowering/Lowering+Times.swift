@@ -1,12 +1,13 @@
-/// `parse-time` and `format-time`.
+/// The builtins that take a time zone.
 extension Lowering {
-    /// Their arguments; `:zone "Europe/Berlin"` is the third.
+    /// Lowers their arguments; `:zone "Europe/Berlin"` becomes the last one.
     mutating func timeArguments(_ builtin: Builtin, _ items: [SyntaxNode]) -> [Expression] {
-        guard items.count > 2, let place = items.dropFirst(2).firstIndex(where: { $0.keywordName != nil }) else {
+        let optional = items.dropFirst(1 + builtin.signature.minimumCount)
+        guard let start = optional.firstIndex(where: { $0.keywordName != nil }) else {
             return items.dropFirst().map { self.lower($0) }
         }
-        var arguments = items[1..<place].map { self.lower($0) }
-        for option in self.optionPairs(items[place...], of: builtin.name) {
+        var arguments = items[1..<start].map { self.lower($0) }
+        for option in self.optionPairs(items[start...], of: builtin.name) {
             let value = self.lower(option.value)
             guard option.name == "zone" else {
                 self.reportUnknownOption(option, of: builtin.name, help: "write \(builtin.usage)")
@@ -18,24 +19,38 @@ extension Lowering {
         return arguments
     }
 
-    /// Reports a pattern that means nothing, where it is written as it is.
-    mutating func checkTimePattern(_ builtin: Builtin, _ arguments: [Expression]) {
+    /// Checks a pattern or a unit that is written as a constant.
+    mutating func checkTimeArguments(_ builtin: Builtin, _ arguments: [Expression]) {
+        if builtin == .addTime || builtin == .truncateTime {
+            let unit = arguments[builtin.signature.minimumCount - 1]
+            guard let name = unit.constant?.optionText, CalendarUnit(name: name) == nil else { return }
+            let message = "\(builtin.name) has no unit \(name)"
+            return self.diagnostics.error("time-unit", message, help: CalendarUnit.advice, at: unit.range)
+        }
         guard arguments.count > 1, case .string(let text)? = arguments[1].constant else { return }
+        func report(_ severity: Diagnostic.Severity, _ problem: TimePattern.Problem) {
+            let message = "the pattern \"\(String(decoding: text, as: UTF8.self))\" \(problem.message)"
+            self.diagnostics.add(
+                Diagnostic(severity, "time-pattern", message, help: problem.help, at: arguments[1].range)
+            )
+        }
         do throws(TimePattern.Problem) {
             let pattern = try TimePattern(text)
-            if builtin == .parseTime, let problem = pattern.readingProblem { throw problem }
+            if builtin == .formatTime {
+                if let problem = pattern.confusedLetter { report(.warning, problem) }
+            } else if let problem = pattern.readingProblem {
+                report(.error, problem)
+            } else if pattern.lacksYear {
+                let help = "add the year to the text and to the pattern: (parse-time (str \"2024 \" text) \"yyyy …\")"
+                report(.warning, TimePattern.Problem(message: "has no year, so its dates are in 1970", help: help))
+            }
         } catch {
-            let shown = String(decoding: text, as: UTF8.self)
-            self.diagnostics.error(
-                "time-pattern",
-                "the pattern \"\(shown)\" \(error.message)",
-                help: error.help,
-                at: arguments[1].range
-            )
+            report(.error, error)
         }
     }
 }
 
 extension Builtin {
-    var isOfTimes: Bool { self == .parseTime || self == .formatTime }
+    /// Whether its last, optional argument is a time zone.
+    package var takesZone: Bool { [.parseTime, .formatTime, .addTime, .truncateTime].contains(self) }
 }

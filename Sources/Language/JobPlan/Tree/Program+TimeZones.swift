@@ -13,9 +13,9 @@ package struct TimeZoneNames: Sendable {
 
     fileprivate init() {}
 
-    /// Whether a text looks like `Europe/Berlin` or `EST5EDT`; no path out of a directory does.
+    /// Whether a text looks like `Europe/Berlin`, `EST5EDT` or `GB`; no path out of a directory does.
     package static func isPossible(_ name: String) -> Bool {
-        (3...64).contains(name.utf8.count) && name.utf8.first.map { (0x41...0x5A).contains($0) } == true
+        (2...64).contains(name.utf8.count) && name.utf8.first.map { (0x41...0x5A).contains($0) } == true
             && name.utf8.allSatisfy { byte in
                 (0x30...0x39).contains(byte) || (0x61...0x7A).contains(byte | 0x20) || "+-/_".utf8.contains(byte)
             }
@@ -23,9 +23,8 @@ package struct TimeZoneNames: Sendable {
 
     fileprivate mutating func visit(_ expression: Expression) {
         switch expression.kind {
-        case .builtin(.parseTime, let arguments) where arguments.count == 3,
-            .builtin(.formatTime, let arguments) where arguments.count == 3:
-            self.note(arguments[2])
+        case .builtin(let builtin, let arguments) where builtin.takesZone:
+            if arguments.count == builtin.signature.maximumCount, let zone = arguments.last { self.note(zone) }
         case .connector(_, _, let options):
             if let zone = options.first(where: { $0.name == "zone" }) { self.note(zone.value) }
         case .constant(let constant): self.add(constant)
@@ -56,7 +55,7 @@ package struct TimeZoneNames: Sendable {
                 self.add(entry.value)
             }
         // As values they may be called with any name.
-        case .builtin(.parseTime), .builtin(.formatTime): self.areComputed = true
+        case .builtin(let builtin) where builtin.takesZone: self.areComputed = true
         default: break
         }
     }
@@ -65,7 +64,7 @@ package struct TimeZoneNames: Sendable {
 }
 
 extension Program {
-    /// What `parse-time`, `format-time` and windows are given as zones in all forms, those of jobs included.
+    /// What the time builtins and windows are given as zones in all forms, those of jobs included.
     package var timeZoneNames: TimeZoneNames {
         var names = TimeZoneNames()
         for form in self.forms { names.visit(form) }

@@ -1,0 +1,11 @@
+/// A unit of `add-time` and `truncate-time`.
+package enum CalendarUnit: String, CaseIterable, Sendable {
+    case millisecond, second, minute, hour, day, week, month, quarter, year
+
+    /// Accepts the singular and the plural.
+    package init?(name: String) {
+        self.init(rawValue: name.hasSuffix("s") ? String(name.dropLast()) : name)
+    }
+
+    package static let advice = "write one of " + Self.allCases.map { "'" + $0.rawValue }.joined(separator: " ")
+}

@@ -1,0 +1,114 @@
+/// Detects patterns whose letters are all valid, but which would yield a different time than the text means.
+extension TimePattern {
+    /// A part of a date and time, from the largest to the smallest.
+    package enum Component: Int, CaseIterable, Sendable {
+        case year, month, day, hour, minute, second, fraction
+
+        fileprivate var letters: String { ["yyyy", "MM", "dd", "HH", "mm", "ss", "SSS"][self.rawValue] }
+    }
+
+    /// The reason why the pattern cannot be used to read times, although it can write them.
+    package var readingProblem: Problem? {
+        self.confusedLetter ?? self.halfDayProblem ?? self.missingComponent ?? self.ambiguousWidths
+    }
+
+    /// Whether the pattern has a month but no year, so that it reads dates in 1970.
+    var lacksYear: Bool { self.has(.month) && !self.has(.year) }
+
+    /// A letter in the wrong case, recognised by its neighbours: `yyyy-mm-dd`, `HH:MM` or `mm:SS`.
+    var confusedLetter: Problem? {
+        let indices = self.fields.indices.filter { self.fields[$0].component != nil }
+        let components = indices.map { self.fields[$0].component }
+        let monthCount = components.count { $0 == .month }
+        for (position, index) in indices.enumerated() {
+            let previous = components[..<position].last ?? nil
+            let next = components[(position + 1)...].first ?? nil
+            let touchesDate = [previous, next].contains { $0 == .year || $0 == .day }
+            let followsColon = self.fields[..<index].last == .literal(UInt8(ascii: ":"))
+            switch self.fields[index] {
+            case .minute where previous != .hour && next != .second && touchesDate:
+                return Problem(message: "has mm, the minute, inside a date", help: "write MM for the month")
+            case .month where previous == .hour && (followsColon || (monthCount > 1 && next != .day)):
+                return Problem(message: "has MM, the month, after the hour", help: "write mm for the minute")
+            case .fraction where previous == .minute && !self.has(.second):
+                return Problem(
+                    message: "has SS, the fraction of a second, after the minute",
+                    help: "write ss for the second"
+                )
+            default: continue
+            }
+        }
+        return nil
+    }
+
+    private func has(_ component: Component) -> Bool { self.fields.contains { $0.component == component } }
+
+    private var halfDayProblem: Problem? {
+        let hasHalfDayHour = self.fields.contains { if case .halfDayHour = $0 { true } else { false } }
+        guard hasHalfDayHour != self.fields.contains(.halfDay) else { return nil }
+        guard hasHalfDayHour else {
+            return Problem(
+                message: "has a for AM or PM, but no hh, an hour from 1 to 12",
+                help: "write hh for hours from 1 to 12"
+            )
+        }
+        return Problem(
+            message: "has hh, an hour from 1 to 12, but no a for AM or PM",
+            help: "write HH for hours from 0 to 23"
+        )
+    }
+
+    /// A component that is absent between two that are present.
+    private var missingComponent: Problem? {
+        let present = Component.allCases.filter(self.has)
+        for (larger, smaller) in zip(present, present.dropFirst()) where smaller.rawValue > larger.rawValue + 1 {
+            let missing = Component.allCases[larger.rawValue + 1]
+            return Problem(
+                message: "has the \(larger) and the \(smaller), but not the \(missing)",
+                help: "write \(missing.letters) for the \(missing)"
+            )
+        }
+        return nil
+    }
+
+    /// Two numbers of variable width without a separator: with `yyyyMd`, `2024111` is in January or in November.
+    private var ambiguousWidths: Problem? {
+        let runs = self.fields.split { !$0.isNumeric }
+        guard runs.contains(where: { $0.count(where: \.hasVariableWidth) > 1 }) else { return nil }
+        return Problem(
+            message: "has two numbers of one or two digits without a separator between them",
+            help: "write two letters for each, as in yyyyMMdd"
+        )
+    }
+}
+
+extension TimePattern.Field {
+    fileprivate var component: TimePattern.Component? {
+        switch self {
+        case .year: .year
+        case .month, .monthName: .month
+        case .day: .day
+        case .hour, .halfDayHour: .hour
+        case .minute: .minute
+        case .second: .second
+        case .fraction, .decimals: .fraction
+        case .literal, .halfDay, .weekday, .offset, .zoneAbbreviation, .zoneName: nil
+        }
+    }
+
+    /// Whether its text starts with a digit.
+    var isNumeric: Bool {
+        switch self {
+        case .year, .month, .day, .hour, .halfDayHour, .minute, .second, .fraction: true
+        case .literal(let byte): (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte)
+        case .decimals, .monthName, .halfDay, .weekday, .offset, .zoneAbbreviation, .zoneName: false
+        }
+    }
+
+    fileprivate var hasVariableWidth: Bool {
+        switch self {
+        case .month(false), .day(false), .hour(false), .halfDayHour(false), .minute(false), .second(false): true
+        default: false
+        }
+    }
+}
