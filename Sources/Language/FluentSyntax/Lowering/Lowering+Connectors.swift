@@ -188,7 +188,8 @@ extension Lowering {
         if let use { self.connectorCalls.noteRole(use, of: value) }
         guard !self.diagnostics.hasError(in: value.range) else { return }
         if let use, self.checkStoreConnector(value, role: role, as: use) { return }
-        let right = ConnectorName.allCases.filter(isAllowed).map(\.usage)
+        let right = ConnectorName.allCases.filter { isAllowed($0) && !(use == .batchSource && $0.isTopic) }
+            .map(\.usage)
         let found: String
         switch value.kind {
         case .connector(let name, _, _):
@@ -202,10 +203,14 @@ extension Lowering {
         case .map: found = TypeName.map
         default: return
         }
+        let isUnion = use == .batchSource && found == ConnectorName.union.rawValue
         self.diagnostics.error(
             "option-type",
             "\(role) can't be \(found)",
-            help: "right are \(right.joined(separator: ", "))",
+            help: isUnion
+                ? "union is for streams; a batch job reads several inputs with (distributed-files \"a/*\" \"b/*\"), "
+                    + "and (source-file) returns the file of a record"
+                : "right are \(right.joined(separator: ", "))",
             at: value.range
         )
     }

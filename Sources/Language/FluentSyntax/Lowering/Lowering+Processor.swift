@@ -47,9 +47,8 @@ extension Lowering {
             if window != nil {
                 self.diagnostics.error(
                     "malformed-form",
-                    "nothing stands behind the window of a processor",
-                    help: clause.headSymbol == "window"
-                        ? "define another processor for the other window" : "move it before the window",
+                    "the window must be the last clause of a processor",
+                    help: Self.adviceAfterWindow(clause),
                     at: clause.range
                 )
             } else if clause.headSymbol == "window" {
@@ -69,6 +68,12 @@ extension Lowering {
             return ProcessorForm(steps: steps, stages: stages, keyCount: 0, hasKeyList: false, aggregates: [])
         }
         return self.lowerWindow(window, behind: (steps, stages), &options)
+    }
+
+    private static func adviceAfterWindow(_ clause: SyntaxNode) -> String {
+        guard clause.headSymbol != "window" else { return "define another processor for the other window" }
+        return "to change or filter the results of a window, use define-streaming-job with :window and "
+            + ":reduce (lambda (key values) (emit key …)); a clause for the input records belongs before the window"
     }
 
     private mutating func lowerStep(
