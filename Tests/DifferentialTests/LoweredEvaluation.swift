@@ -137,9 +137,14 @@ final class LoweredEvaluation {
     }
 
     private func function(_ lambda: Lambda, in frame: Frame) -> ReferenceValue {
-        let names = lambda.parameters.map(\.name)
-        let function = ReferenceFunction(name: lambda.name, parameters: names) {
-            (arguments: [ReferenceValue]) throws(EvaluationError) -> ReferenceValue in
+        let marker = lambda.packedArgumentsMarker
+        let function = ReferenceFunction(
+            name: lambda.name,
+            parameterCount: marker == nil ? lambda.parameters.count : nil
+        ) {
+            (given: [ReferenceValue]) throws(EvaluationError) -> ReferenceValue in
+            var arguments = given
+            if let marker, given.count != 1 { arguments = [.list([.symbol(Text(marker)), .list(given)])] }
             let inner = Frame(in: frame)
             for (variable, argument) in zip(lambda.parameters, arguments) { inner[variable] = argument }
             return try self.evaluate(lambda.body, in: inner)

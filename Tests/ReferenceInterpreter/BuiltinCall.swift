@@ -74,6 +74,14 @@ struct BuiltinCall {
         }
     }
 
+    func isDescending(_ index: Int) throws(EvaluationError) -> Bool {
+        switch self[index] {
+        case .builtin(.less): false
+        case .builtin(.greater): true
+        default: throw self.invalid("the order is < or >, and comes before the list")
+        }
+    }
+
     /// A value that may be a key: anything without functions.
     func key(_ value: ReferenceValue) throws(EvaluationError) -> ReferenceValue {
         guard !value.containsFunction else {

@@ -28,12 +28,17 @@ extension Grammar {
         "(let [$p <I> $q <I>] <I|$p:I,$q:I>)", "(count (split <S> <S>))", "(count (str <A>))",
         "(count (for ($x <L> $y <L>) <I|$x:I,$y:I>))", "(if (> <I> 5) (throw <A>) <I>)",
         "(count (re-find-all #\"[a-z]+\" <S>))",
+        "(second <L>)", "(round <I> -1)", "((fnil <G> <I>) nil <I>)", "((fnil + <I> <I>) (first <L>))",
+        "(let [[$a $b] <L>] <I|$a:I,$b:I>)", "((fn ([$a & $r] {:a $b}) <I|$a:I,$r:L,$b:I>) <L> <M>)",
+        "(add-time (* <I> 86400000) <I> :months)",
+        "(add-time 1711762200000 (mod <I> 400) 'days :zone \"Europe/Berlin\")",
+        "(truncate-time (* <I> 40000000) 'week)",
     ]
 
     static let floats = [
         "(min (/ 0.0 0.0) <F>)", "(max [<F> <I> (/ 0.0 0.0)])", "(+ 9007199254740993 <F>)",
         "(sum [9007199254740993 <F>])", "(sum (map (fn ($x) (/ $x 10)) <L>))", "(pow <I> -1)",
-        "(quantile <F> [<I> <F>])", "(round (* <F> 1000))",
+        "(quantile <F> [<I> <F>])", "(round (* <F> 1000))", "(round <F> <I>)", "(round (/ <I> 8) 2)",
         "(+ <F> <I>)", "(* <F> <F>)", "(- <F> <F>)", "(/ <I> <I>)", "(/ <F> <I>)", "(/ <F>)", "(sqrt <F>)",
         "(pow <F> <I>)",
         "(mean <L>)", "(abs <F>)", "(parse-float <S> 0.5)", "(sum [<F> <I> <F>])", "(sum (list <F> <F> <F>))",
@@ -89,7 +94,8 @@ extension Grammar {
         "(for ($x <L>) <I|$x:I>)", "(for (($x <L>) ($y <L>)) <I|$x:I,$y:I>)", "(sort-by (fn ($x) <I|$x:I>) <L>)",
         "(sort-by (fn ($x) <S|$x:I>) <L>)", "(map count <W>)", "(map (lambda ($w) <I|$w:S>) <W>)",
         "(for ($x (range 3)) <I|$x:I>)", "(sort (concat <L> [<F>]))", "(map <K> [<M> <M>])",
-        "(map first (zip <L> <W>))",
+        "(map first (zip <L> <W>))", "(sort > <L>)", "(sort-by (fn ($x) <I|$x:I>) > <L>)",
+        "(for ([$k $v] <M> $y <L>) <I|$v:I,$y:I>)",
     ]
 
     static let stringLists = [
@@ -107,7 +113,7 @@ extension Grammar {
     static let maps = [
         "(parse-json \"{\\\"a\\\": 1, \\\"b\\\": [2, 3.0, null], \\\"a\\\": 4}\")",
         "(group-by (fn ($x) (mod $x 2)) <L>)", "(update <M> <A> (fn ($v) <I>))", "(assoc nil <K> <I>)",
-        "(dissoc <M> <A>)", "(conj {} <L>)",
+        "(dissoc <M> <A>)", "(conj {} <L>)", "(frequencies <W>)", "(update <M> <K> (fnil + 0) <I>)",
         "{:a <I> :b <I>}", "{<S> <I>}", "(assoc <M> <K> <I>)", "(assoc <M> <S> <I> <K> <I>)", "(dissoc <M> <K>)",
         "(update <M> :a (fn ($v) (inc (or $v 0))))", "(update <M> <K> (fn ($v $w) <I|$w:I>) <I>)", "(merge <M> <M>)",
         "(merge <M> nil <M>)", "(conj <M> [<K> <I>])", "(reduce (fn ($m $w) (assoc $m $w <I|$w:S>)) {} <W>)",

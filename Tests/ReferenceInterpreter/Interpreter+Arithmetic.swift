@@ -8,6 +8,7 @@ extension Interpreter {
         case .absolute: return try Self.absolute(call, try call.number(call[0]))
         case .floor: return try Self.rounded(call, .down)
         case .ceiling: return try Self.rounded(call, .up)
+        case .round where call.count == 2: return try call.roundedToDigits()
         case .round: return try Self.rounded(call, .toNearestOrAwayFromZero)
         case .squareRoot: return .float(try call.number(call[0]).double.squareRoot())
         case .power: return try Self.power(call)

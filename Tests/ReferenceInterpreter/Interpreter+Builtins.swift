@@ -25,10 +25,12 @@ extension Interpreter {
         case .get, .getIn, .assoc, .dissoc, .update, .keys, .vals, .merge, .set, .conj:
             try self.performMap(call)
         case .list, .count, .first, .rest, .last, .nth, .take, .drop, .concat, .append, .cons, .reverse, .sort,
-            .distinct, .range, .zip:
+            .distinct, .range, .zip, .second, .frequencies:
             try self.performList(call)
         case .sortBy, .map, .filter, .reduce, .fold, .flatMap, .groupBy, .any, .all, .forEachCall, .apply:
             try self.performHigherOrder(call)
+        case .fnil: self.fnil(call)
+        case .addTime, .truncateTime: .integer(try call.calendarResult())
         case .sum, .min, .max, .mean, .countDistinct, .quantile, .median:
             try self.performAggregate(call)
         case .parseJSON, .toJSON, .parseTime, .formatTime, .hash:

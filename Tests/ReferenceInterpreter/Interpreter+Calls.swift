@@ -27,8 +27,8 @@ extension Interpreter {
         _ arguments: [ReferenceValue],
         at range: SourceRange
     ) throws(EvaluationError) -> ReferenceValue {
-        guard arguments.count == function.parameters.count else {
-            throw Self.wrongCount(function.name, function.parameters.count, arguments.count, at: range)
+        if let count = function.parameterCount, count != arguments.count {
+            throw Self.wrongCount(function.name, count, arguments.count, at: range)
         }
         self.callDepth += 1
         defer { self.callDepth -= 1 }
@@ -37,13 +37,15 @@ extension Interpreter {
         }
         switch function.body {
         case .native(let body): return try body(arguments)
-        case .forms(let body, let scope): return try self.loop(function, body, in: scope, arguments)
+        case .forms(let parameters, let body, let scope):
+            return try self.loop(function, parameters, body, in: scope, arguments)
         }
     }
 
     /// Evaluates a body, again for each tail call of the function itself.
     private func loop(
         _ function: ReferenceFunction,
+        _ parameters: [SyntaxNode],
         _ body: ArraySlice<SyntaxNode>,
         in outer: Scope,
         _ arguments: [ReferenceValue]
@@ -51,7 +53,7 @@ extension Interpreter {
         var arguments = arguments
         while true {
             let scope = Scope(in: outer)
-            for (name, value) in zip(function.parameters, arguments) { scope.bind(name, to: value) }
+            for (target, value) in zip(parameters, arguments) { try self.bind(target, to: value, in: scope) }
             let value = try self.evaluateBody(body, in: scope, tail: function)
             guard let next = self.tailArguments else { return value }
             self.tailArguments = nil
@@ -75,9 +77,9 @@ extension Interpreter {
         return try self.perform(BuiltinCall(builtin: builtin, arguments: arguments, range: range))
     }
 
-    /// A zone that is written as an option is the third argument.
+    /// A zone that is written as an option is the last argument.
     private static func withZone(_ arguments: [ReferenceValue], of builtin: Builtin) -> [ReferenceValue] {
-        guard [.parseTime, .formatTime].contains(builtin),
+        guard builtin.takesZone,
             let option = arguments.firstIndex(where: { argument in
                 if case .keyword(let name) = argument { name.string == "zone" } else { false }
             }), option + 2 == arguments.count

@@ -6,7 +6,8 @@ extension Interpreter {
         _ parts: [SyntaxNode],
         in scope: Scope
     ) throws(EvaluationError) -> ReferenceValue {
-        let values = try self.traverse(Self.bindings(parts[0])[...], parts[1...], in: scope, at: node.range)
+        let bindings = self.bindings(parts[0], in: scope, mayAlternate: true)
+        let values = try self.traverse(bindings[...], parts[1...], in: scope, at: node.range)
         return .list(values)
     }
 
@@ -30,7 +31,7 @@ extension Interpreter {
         for element in elements {
             try self.countStep(at: range)
             let inner = Scope(in: scope)
-            inner.bind(binding.name, to: element)
+            try self.bind(binding.target, to: element, in: inner)
             values += try self.traverse(bindings.dropFirst(), body, in: inner, at: range)
         }
         return values

@@ -13,13 +13,13 @@ extension Interpreter {
             return .string(text)
         case .parseTime:
             let text = try call.text(0).string
-            let zone = try call.zone()
+            let zone = try call.zone(2)
             let milliseconds = try call.pattern().map { $0.milliseconds(of: text, in: zone) }
             return (milliseconds ?? MomentReader.milliseconds(of: text, in: zone)).map { .integer($0) } ?? .nil
         case .formatTime:
             let milliseconds = try call.integer(0)
             let pattern = try call.pattern() ?? TimePattern("yyyy-MM-dd'T'HH:mm:ss.SSSXXX")
-            guard let text = pattern?.text(of: milliseconds, in: try call.zone()) else {
+            guard let text = pattern?.text(of: milliseconds, in: try call.zone(2)) else {
                 throw call.invalid("the year is outside 0 to 9999")
             }
             return .string(text)
@@ -75,10 +75,10 @@ extension BuiltinCall {
         return pattern
     }
 
-    fileprivate func zone() throws(EvaluationError) -> ReferenceZone {
-        guard self.count > 2 else { return .utc }
-        if case .nil = self[2] { return .utc }
-        guard let zone = ReferenceZone(try self.text(2).string) else {
+    func zone(_ index: Int) throws(EvaluationError) -> ReferenceZone {
+        guard self.count > index else { return .utc }
+        if case .nil = self[index] { return .utc }
+        guard let zone = ReferenceZone(try self.text(index).string) else {
             throw self.invalid("there is no such time zone")
         }
         return zone

@@ -118,7 +118,7 @@ extension Interpreter {
         tail: ReferenceFunction?
     ) throws(EvaluationError) -> ReferenceValue {
         guard let tail, case .function(let called) = function, called === tail,
-            called.parameters.count == arguments.count
+            called.parameterCount == arguments.count
         else { return try self.apply(function, arguments, at: range) }
         try self.countStep(at: range)
         self.tailArguments = arguments

@@ -9,9 +9,10 @@ extension Interpreter {
         case .reduce, .fold: return try self.reduce(function, call)
         case .flatMap: return .list(try self.flatMap(function, try call.elements(1), call))
         case .sortBy:
-            let elements = try call.elements(1)
+            let elements = try call.elements(call.count - 1)
             let keys = try self.results(function, elements, call)
-            return .list(ReferenceValue.sorted(Array(zip(elements, keys)), by: \.1).map(\.0))
+            let isDescending = call.count == 3 ? try call.isDescending(1) : false
+            return .list(Self.sorted(elements, by: keys, isDescending: isDescending))
         case .groupBy: return try self.groupBy(function, try call.elements(1), call)
         case .any: return .boolean(try self.firstIndex(function, try call.elements(1), call, where: true) != nil)
         case .all: return .boolean(try self.firstIndex(function, try call.elements(1), call, where: false) == nil)
@@ -20,6 +21,22 @@ extension Interpreter {
             return .nil
         default: return try self.apply(function, try call.elements(1), at: call.range)
         }
+    }
+
+    func fnil(_ call: BuiltinCall) -> ReferenceValue {
+        let function = ReferenceFunction(name: "", parameterCount: nil) {
+            [unowned self] (given: [ReferenceValue]) throws(EvaluationError) -> ReferenceValue in
+            var arguments = given
+            for (index, fallback) in call.arguments.dropFirst().enumerated() {
+                if index == arguments.count { arguments.append(.nil) }
+                if case .nil = arguments[index] { arguments[index] = fallback }
+            }
+            if given.count == 1 { return try self.apply(call[0], arguments, at: call.range) }
+            return try self.perform(
+                BuiltinCall(builtin: .apply, arguments: [call[0], .list(arguments)], range: call.range)
+            )
+        }
+        return .function(function)
     }
 
     private func results(

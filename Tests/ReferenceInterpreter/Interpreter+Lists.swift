@@ -17,11 +17,33 @@ extension Interpreter {
         case .append: return .list(try call.elements(0) + call.arguments.dropFirst())
         case .cons: return .list([call[0]] + (try call.elements(1)))
         case .reverse: return .list(try call.elements(0).reversed())
-        case .sort: return .list(ReferenceValue.sorted(try call.elements(0)) { $0 })
+        case .sort:
+            let isDescending = call.count == 2 ? try call.isDescending(0) : false
+            let elements = try call.elements(call.count - 1)
+            return .list(Self.sorted(elements, by: elements, isDescending: isDescending))
+        case .second: return try call.elements(0).dropFirst().first ?? .nil
+        case .frequencies: return try Self.frequencies(call)
         case .distinct: return .list(try Self.distinct(call, try call.elements(0)))
         case .range: return .list(try self.range(call))
         default: return .list(zip(try call.elements(0), try call.elements(1)).map { .list([$0, $1]) })
         }
+    }
+
+    /// Reversing before and after an ascending sort keeps equal keys in their order.
+    static func sorted(_ elements: [ReferenceValue], by keys: [ReferenceValue], isDescending: Bool) -> [ReferenceValue]
+    {
+        let pairs = Array(zip(elements, keys))
+        let sorted = ReferenceValue.sorted(isDescending ? pairs.reversed() : pairs, by: \.1).map(\.0)
+        return isDescending ? sorted.reversed() : sorted
+    }
+
+    private static func frequencies(_ call: BuiltinCall) throws(EvaluationError) -> ReferenceValue {
+        var counts: [ReferenceEntry] = []
+        for element in try call.elements(0) {
+            let count: Int64 = if case .integer(let count)? = counts[try call.key(element)] { count } else { 0 }
+            counts.store(.integer(count + 1), at: element)
+        }
+        return .map(counts)
     }
 
     private static func nth(_ call: BuiltinCall) throws(EvaluationError) -> ReferenceValue {

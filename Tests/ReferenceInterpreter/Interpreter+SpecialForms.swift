@@ -38,7 +38,7 @@ extension Interpreter {
     }
 
     private static func lambda(_ parts: [SyntaxNode], name: String, in scope: Scope) -> ReferenceValue {
-        let parameters = (parts[0].sequence ?? []).compactMap(\.symbol)
+        let parameters = parts[0].sequence ?? []
         return .function(ReferenceFunction(name: name, parameters: parameters, body: parts[1...], scope: scope))
     }
 
@@ -60,11 +60,11 @@ extension Interpreter {
         tail: ReferenceFunction?
     ) throws(EvaluationError) -> ReferenceValue {
         var inner = scope
-        for binding in Self.bindings(parts[0]) {
+        for binding in self.bindings(parts[0], in: scope, mayAlternate: parts[0].elements == nil) {
             let value = try self.evaluateNamed(binding.value, name: binding.name, in: inner)
             // A new scope for each, so that a closure over an earlier binding doesn't see a later one.
             inner = Scope(in: inner)
-            inner.bind(binding.name, to: value)
+            try self.bind(binding.target, to: value, in: inner)
         }
         return try self.evaluateBody(parts[1...], in: inner, tail: tail)
     }
@@ -75,7 +75,7 @@ extension Interpreter {
         tail: ReferenceFunction?
     ) throws(EvaluationError) -> ReferenceValue {
         let inner = Scope(in: scope)
-        for binding in Self.bindings(parts[0]) {
+        for binding in self.bindings(parts[0], in: scope, mayAlternate: parts[0].elements == nil) {
             inner.bind(binding.name, to: try self.evaluateNamed(binding.value, name: binding.name, in: inner))
         }
         return try self.evaluateBody(parts[1...], in: inner, tail: tail)
@@ -88,7 +88,7 @@ extension Interpreter {
             return value
         }
         guard let header = parts[0].elements, let name = header.first?.symbol else { return .nil }
-        let parameters = header.dropFirst().compactMap(\.symbol)
+        let parameters = Array(header.dropFirst())
         let function = ReferenceFunction(name: name, parameters: parameters, body: parts[1...], scope: scope)
         self.globals[name] = .function(function)
         return .function(function)
@@ -151,27 +151,5 @@ extension Interpreter {
             nested = SyntaxNode(.list(elements), range: range)
         }
         return try self.evaluate(nested, in: scope, tail: tail)
-    }
-}
-
-/// A name and what it is bound to, as written.
-struct WrittenBinding {
-    let name: String
-    let value: SyntaxNode
-}
-
-extension Interpreter {
-    /// `((a 1) (b 2))`, `(a 1)`, `[a 1 b 2]`: all the ways to write bindings.
-    static func bindings(_ node: SyntaxNode) -> [WrittenBinding] {
-        let elements = node.sequence ?? []
-        if elements.first?.symbol == nil {
-            return elements.compactMap { pair in
-                guard let pair = pair.sequence, pair.count == 2, let name = pair[0].symbol else { return nil }
-                return WrittenBinding(name: name, value: pair[1])
-            }
-        }
-        return stride(from: 0, to: elements.count - 1, by: 2).compactMap { index in
-            elements[index].symbol.map { WrittenBinding(name: $0, value: elements[index + 1]) }
-        }
     }
 }

@@ -28,6 +28,14 @@ struct MomentReader {
         return value
     }
 
+    /// Reads a separator and any number of digits, if they come next.
+    mutating func decimals(after separator: Character) {
+        let digits = self.rest.dropFirst().prefix { ("0"..."9").contains($0) }
+        guard self.rest.first == separator, !digits.isEmpty else { return }
+        self.moment.millisecond = Int((digits + "00").prefix(3)) ?? 0
+        self.rest.removeFirst(1 + digits.count)
+    }
+
     /// Which of some names comes next, however its letters are written.
     mutating func place(in names: [String]) -> Int? {
         let place = names.firstIndex { self.rest.prefix($0.count).lowercased() == $0.lowercased() }

@@ -35,28 +35,29 @@ package struct ReferenceEntry {
 package final class ReferenceFunction {
     /// How the function is evaluated once its arguments are there.
     enum Body {
-        case forms(ArraySlice<SyntaxNode>, Scope)
+        case forms(parameters: [SyntaxNode], ArraySlice<SyntaxNode>, Scope)
         /// For those who evaluate bodies themselves and only borrow calls and builtins.
         case native(([ReferenceValue]) throws(EvaluationError) -> ReferenceValue)
     }
 
     let name: String
-    let parameters: [String]
+    /// Nil if it accepts any number of arguments.
+    let parameterCount: Int?
     let body: Body
 
-    init(name: String, parameters: [String], body: ArraySlice<SyntaxNode>, scope: Scope) {
+    init(name: String, parameters: [SyntaxNode], body: ArraySlice<SyntaxNode>, scope: Scope) {
         self.name = name
-        self.parameters = parameters
-        self.body = .forms(body, scope)
+        self.parameterCount = parameters.count
+        self.body = .forms(parameters: parameters, body, scope)
     }
 
     package init(
         name: String,
-        parameters: [String],
+        parameterCount: Int?,
         body: @escaping ([ReferenceValue]) throws(EvaluationError) -> ReferenceValue
     ) {
         self.name = name
-        self.parameters = parameters
+        self.parameterCount = parameterCount
         self.body = .native(body)
     }
 }

@@ -82,7 +82,8 @@ struct TimePattern {
     private static func offset(_ seconds: Int, hasMinutes: Bool, colon: String) -> String {
         let minutes = abs(seconds) / 60
         let hours = (seconds < 0 ? "-" : "+") + Self.padded(minutes / 60, 2)
-        return hasMinutes || minutes % 60 > 0 ? hours + colon + Self.padded(minutes % 60, 2) : hours
+        let rest = seconds % 60 == 0 ? "" : colon + Self.padded(abs(seconds) % 60, 2)
+        return hasMinutes || seconds % 3_600 != 0 ? hours + colon + Self.padded(minutes % 60, 2) + rest : hours
     }
 
     private static func padded(_ number: Int, _ width: Int) -> String {
@@ -92,13 +93,22 @@ struct TimePattern {
 
     // MARK: Reading
 
+    /// Whether a field is the separator in `ss.SSS`, and no number follows the fraction directly.
+    private func startsDecimals(_ index: Int) -> Bool {
+        guard index > 0, index + 1 < self.fields.count, self.fields[index].letter == Self.literal else { return false }
+        let isBeforeNumber = index + 2 < self.fields.count && "yuMdHhmsS".contains(self.fields[index + 2].letter)
+        return self.fields[index - 1].letter == "s" && self.fields[index + 1].letter == "S" && !isBeforeNumber
+            && ".,".contains(self.literals[self.fields[index].count])
+    }
+
     /// Nil when the text doesn't fit the pattern or names a time that doesn't exist.
     func milliseconds(of text: String, in zone: ReferenceZone) -> Int64? {
         var reader = MomentReader(text)
         var weekday: String?
         var half: (hour: Int, isAfternoon: Bool) = (-1, false)
-        for (letter, count) in self.fields {
+        for (index, (letter, count)) in self.fields.enumerated() where !self.startsDecimals(index - 1) {
             switch letter {
+            case _ where self.startsDecimals(index): reader.decimals(after: self.literals[count])
             case "y", "u":
                 guard let year = reader.digits(count == 2 ? 2 : 4) else { return nil }
                 reader.moment.year = count == 2 ? year + (year < 69 ? 2_000 : 1_900) : year

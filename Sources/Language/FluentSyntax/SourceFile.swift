@@ -1,4 +1,6 @@
 /// One program text: the bytes, and where its lines begin.
+///
+/// The text may be a ``ProgramBundle``. Locations then refer to the original files.
 package struct SourceFile: Sendable {
     /// What messages call the file: a path, or `<input>`.
     package let name: String
@@ -7,6 +9,8 @@ package struct SourceFile: Sendable {
     package let bytes: [UInt8]
 
     private let lineStarts: [Int]
+    /// Empty unless the text is a bundle.
+    private let segments: [ProgramBundle.Segment]
 
     package init(name: String, bytes: [UInt8]) {
         let bytes = ProgramText.utf8(bytes)
@@ -17,34 +21,72 @@ package struct SourceFile: Sendable {
             starts.append(index + 1)
         }
         self.lineStarts = starts
+        self.segments = ProgramBundle.segments(of: bytes) ?? []
     }
 
     package init(name: String, text: String) {
         self.init(name: name, bytes: Array(text.utf8))
     }
 
-    /// The place of a byte offset, which is clamped to the file.
+    /// The line and column of a byte offset, which is clamped to the text.
     package func location(of offset: Int) -> SourceLocation {
         let offset = min(max(offset, 0), self.bytes.count)
-        var low = 0
-        var high = self.lineStarts.count
-        while high - low > 1 {
-            let middle = (low + high) / 2
-            if self.lineStarts[middle] <= offset { low = middle } else { high = middle }
-        }
-        let prefix = self.bytes[self.lineStarts[low]..<offset]
+        let index = self.lineIndex(of: offset)
         // A scalar has one byte that isn't a continuation byte: columns count scalars.
-        let column = prefix.count { $0 & 0xC0 != 0x80 } + 1
-        return SourceLocation(line: low + 1, column: column)
+        let column = self.bytes[self.lineStarts[index]..<offset].count { $0 & 0xC0 != 0x80 } + 1
+        guard let segment = self.segment(at: offset) else { return SourceLocation(line: index + 1, column: column) }
+        return SourceLocation(line: segment.line + max(index - self.lineIndex(of: segment.start), 0), column: column)
     }
 
-    /// The text of a line, from 1, without its end; bytes that aren't UTF-8 are replaced.
-    package func line(_ number: Int) -> String {
-        guard number >= 1, number <= self.lineStarts.count else { return "" }
-        let start = self.lineStarts[number - 1]
-        var end = number < self.lineStarts.count ? self.lineStarts[number] - 1 : self.bytes.count
+    /// The name of the file that a byte offset came from.
+    package func fileName(at offset: Int) -> String {
+        guard let path = self.segment(at: offset)?.path, !path.isEmpty else { return self.name }
+        guard !path.hasPrefix("/"), let slash = self.name.lastIndex(of: "/") else { return path }
+        return self.name[...slash] + path
+    }
+
+    /// Returns `file:line:column`.
+    package func position(of offset: Int) -> String {
+        let location = self.location(of: offset)
+        return "\(self.fileName(at: offset)):\(location.line):\(location.column)"
+    }
+
+    /// Returns `line:column`, preceded by the file if the program has several.
+    package func shortPosition(of offset: Int) -> String {
+        guard self.segments.isEmpty else { return self.position(of: offset) }
+        let location = self.location(of: offset)
+        return "\(location.line):\(location.column)"
+    }
+
+    /// The line that contains a byte offset and the line before it; bytes that aren't UTF-8 are replaced.
+    func lines(at offset: Int) -> (previous: String, current: String) {
+        let index = self.lineIndex(of: offset)
+        return (index > 0 ? self.line(index - 1) : "", self.line(index))
+    }
+
+    private func line(_ index: Int) -> String {
+        let start = self.lineStarts[index]
+        var end = index + 1 < self.lineStarts.count ? self.lineStarts[index + 1] - 1 : self.bytes.count
         if end > start, self.bytes[end - 1] == UInt8(ascii: "\r") { end -= 1 }
         return String(decoding: self.bytes[start..<end], as: UTF8.self)
+    }
+
+    private func lineIndex(of offset: Int) -> Int {
+        Self.lastIndex(in: self.lineStarts) { $0 <= offset }
+    }
+
+    private func segment(at offset: Int) -> ProgramBundle.Segment? {
+        self.segments.isEmpty ? nil : self.segments[Self.lastIndex(in: self.segments) { $0.start <= offset }]
+    }
+
+    /// Finds the end of the prefix that satisfies a condition by binary search; 0 if that prefix is empty.
+    private static func lastIndex<Element>(in elements: [Element], where holds: (Element) -> Bool) -> Int {
+        var (low, high) = (0, elements.count)
+        while high - low > 1 {
+            let middle = (low + high) / 2
+            if holds(elements[middle]) { low = middle } else { high = middle }
+        }
+        return low
     }
 }
 

@@ -77,10 +77,7 @@ extension Machine where Host: ~Copyable {
         case .function:
             let number = function.closureFunction
             let entry = unsafe self.program.entries[number]
-            guard unsafe entry.parameterCount == count else {
-                let called = self.program.functions[number]
-                throw .argumentCount(function: called.name, expected: called.parameterCount, found: count)
-            }
+            if unsafe entry.parameterCount != count { try self.packArguments(for: number, at: first, count) }
             unsafe try self.push(unsafe entry, base: first, destination: destination)
         case .builtin:
             try self.callBuiltin(function.builtin, at: first, count, destination: destination)
@@ -89,6 +86,27 @@ extension Machine where Host: ~Copyable {
         default:
             throw .typeMismatch(operation: "call", expected: TypeName.function, found: function.typeName)
         }
+    }
+
+    /// Replaces the arguments by one list for a function that `fnil` returned, and fails for any other function.
+    @inline(never)
+    private mutating func packArguments(for function: Int, at first: Int, _ count: Int) throws(Code) {
+        let called = self.program.functions[function]
+        guard let marker = called.lambda?.packedArgumentsMarker else {
+            throw .argumentCount(function: called.name, expected: called.parameterCount, found: count)
+        }
+        let arguments = try self.workspace.makeElements(count)
+        for index in 0..<count {
+            let argument = try self.settled(unsafe self.stack[first + index])
+            arguments[index] = argument
+        }
+        guard let symbol = self.workspace.arena.makeText(.symbol, utf8: marker) else {
+            throw self.workspace.memoryLimit
+        }
+        let packed = try self.workspace.makeElements(2)
+        (packed[0], packed[1]) = (symbol, Value(.list, of: arguments))
+        self.growStack(to: first + 1)
+        unsafe self.stack[first] = Value(.list, of: packed)
     }
 
     private mutating func callBuiltin(
@@ -113,6 +131,12 @@ extension Machine where Host: ~Copyable {
             unsafe extras.copy(Elements(start: self.stack + first + 3, count: count - 3))
             self.growStack(to: first + 4)
             unsafe self.stack[first + 3] = Value(.list, of: extras)
+        }
+        if builtin == .sortBy, count == 2 {
+            // The compiled form always takes an order.
+            self.growStack(to: first + 3)
+            unsafe self.stack[first + 2] = self.stack[first + 1]
+            unsafe self.stack[first + 1] = Value(.builtin, bits: UInt64(Builtin.less.rawValue))
         }
         let name = builtin == .reduce && count == 3 ? .fold : builtin
         guard let stub = self.program.stubs[name] else {

@@ -115,6 +115,7 @@ extension Machine where Host: ~Copyable {
             guard arguments.count == 1 else { return nil }
             return try self.aggregate(builtin, arguments)
         case .first: return try self.pull(Int(arguments[0].bits), 0) ?? .nil
+        case .second: return try self.pull(Int(arguments[0].bits), 1) ?? .nil
         case .isEmpty: return Value(try self.pull(Int(arguments[0].bits), 0) == nil)
         case .quantile, .median:
             // A number comes before its sequence, or behind it.

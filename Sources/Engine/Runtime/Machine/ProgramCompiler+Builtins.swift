@@ -17,7 +17,7 @@ extension ProgramCompiler {
         switch builtin {
         case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall:
             let call = HigherOrderCall(builtin: builtin, range: range, destination: destination)
-            try self.compileElementwise(call, arguments[0], arguments[1], in: &builder)
+            try self.compileElementwise(call, arguments, in: &builder)
         case .reduce, .fold:
             try self.compileReduce(builtin, arguments, to: destination, in: &builder, at: range)
         case .update:
@@ -140,12 +140,14 @@ extension ProgramCompiler {
 
     private mutating func compileElementwise(
         _ call: HigherOrderCall,
-        _ function: Expression,
-        _ sequence: Expression,
+        _ arguments: [Expression],
         in builder: inout FunctionBuilder
     ) throws(CompilationError) {
         let range = call.range
-        let callee = try self.compileCallee(function, argumentCount: 1, in: &builder)
+        let callee = try self.compileCallee(arguments[0], argumentCount: 1, in: &builder)
+        // Only `sort-by` has an argument between the function and the sequence.
+        let order = arguments.count == 3 ? try self.operand(arguments[1], in: &builder) : nil
+        let sequence = arguments[arguments.count - 1]
         var source = sequence
         if case .value = callee {
             // Arguments are evaluated before the types of any are checked.
@@ -156,7 +158,8 @@ extension ProgramCompiler {
         case .any, .all:
             try self.compileTest(call, callee, source, in: &builder)
         case .sortBy, .groupBy:
-            let lists = builder.allocate(2)
+            let count = order == nil ? 2 : 3
+            let lists = builder.allocate(count)
             builder.emit(Instruction(.builderBegin, a: lists), range)
             builder.emit(Instruction(.builderBegin, a: lists + 1), range)
             try self.compileLoop(over: source, operation: call.builtin.code, in: &builder, at: range) {
@@ -169,8 +172,9 @@ extension ProgramCompiler {
             builder.emit(Instruction(.builderFinish, a: lists), range)
             builder.emit(Instruction(.builderFinish, a: lists + 1), range)
             let register = call.destination ?? builder.allocate()
-            let finish = Instruction(.builtin, extra: 2, a: register, b: lists, c: Int(call.builtin.rawValue))
-            builder.emit(finish, range)
+            if let order { builder.move(order, to: lists + 2, range) }
+            let raw = Int(call.builtin.rawValue)
+            builder.emit(Instruction(.builtin, extra: UInt8(count), a: register, b: lists, c: raw), range)
         case .forEachCall:
             try self.compileLoop(over: source, operation: call.builtin.code, in: &builder, at: range) {
                 (compiler, builder, element) throws(CompilationError) in
@@ -334,6 +338,7 @@ extension ProgramCompiler {
                 self.addStub(builtin, as: .reduce, parameterCount: 2, scope: scope)
                 self.addStub(builtin, as: .fold, parameterCount: 3, scope: scope)
             case .fold: break
+            case .sortBy: self.addStub(builtin, as: builtin, parameterCount: 3, scope: scope)
             default: self.addStub(builtin, as: builtin, parameterCount: 2, scope: scope)
             }
         }

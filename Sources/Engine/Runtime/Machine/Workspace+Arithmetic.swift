@@ -21,6 +21,7 @@ extension Workspace {
             return Value(abs(integer))
         case .floor: return try self.rounded(arguments[0], .down, builtin)
         case .ceiling: return try self.rounded(arguments[0], .up, builtin)
+        case .round where arguments.count == 2: return try self.round(arguments[0], digits: arguments[1])
         case .round: return try self.rounded(arguments[0], .toNearestOrAwayFromZero, builtin)
         case .squareRoot: return Value(try self.number(arguments[0], builtin).squareRoot())
         default: return try self.power(arguments[0], arguments[1])

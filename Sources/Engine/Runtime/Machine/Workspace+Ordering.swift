@@ -5,11 +5,15 @@ extension Workspace {
     mutating func performOrdering(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {
         case .sort:
-            let elements = try self.elements(arguments[0], builtin)
-            return try self.sorted(elements, by: elements, builtin)
+            let sign = arguments.count == 2 ? try self.sign(ofOrder: arguments[0], builtin) : 1
+            let elements = try self.elements(arguments[arguments.count - 1], builtin)
+            return try self.sorted(elements, by: elements, sign: sign, builtin)
         case .sortBy:
-            // The compiler has called the function: its results come first.
-            return try self.sorted(arguments[1].elements, by: arguments[0].elements, builtin)
+            // The compiler has called the function: its results come first, and the order comes last.
+            let sign = arguments.count == 3 ? try self.sign(ofOrder: arguments[2], builtin) : 1
+            return try self.sorted(arguments[1].elements, by: arguments[0].elements, sign: sign, builtin)
+        case .frequencies:
+            return try self.frequencies(of: try self.elements(arguments[0], builtin))
         case .distinct:
             let elements = try self.elements(arguments[0], builtin)
             let list = try self.makeElements(elements.count)
@@ -25,10 +29,36 @@ extension Workspace {
         }
     }
 
+    /// Returns 1 for `<` and -1 for `>`.
+    private func sign(ofOrder order: Value, _ builtin: Builtin) throws(Code) -> Int {
+        guard order.has(.builtin), order.builtin == .less || order.builtin == .greater else {
+            throw .invalidArgument(operation: builtin.name, reason: "the order is < or >, and comes before the list")
+        }
+        return order.builtin == .less ? 1 : -1
+    }
+
+    /// A map from each distinct element to the number of its occurrences, in order of first occurrence.
+    private mutating func frequencies(of elements: Elements) throws(Code) -> Value {
+        var table = EncodedKeySet()
+        var entries: [(first: Int, count: Int64)] = []
+        for index in 0..<elements.count {
+            let (entry, isNew) = try self.insert(elements[index], into: &table, .frequencies)
+            if isNew { entries.append((index, 0)) }
+            entries[entry].count += 1
+        }
+        let map = try self.makeElements(2 * entries.count)
+        for (index, entry) in entries.enumerated() {
+            map[2 * index] = try self.key(elements[entry.first], .frequencies)
+            map[2 * index + 1] = Value(entry.count)
+        }
+        return Value(.map, of: map)
+    }
+
     /// Elements in the order of their keys; of equal keys in their own.
     private mutating func sorted(
         _ elements: Elements,
         by keys: Elements,
+        sign: Int,
         _ builtin: Builtin
     ) throws(Code) -> Value {
         let count = elements.count
@@ -40,7 +70,7 @@ extension Workspace {
             guard failure == nil else { return left < right }
             do throws(ValueWalkError) {
                 let order = try Value.compare(keys[left], keys[right], walk: &walk)
-                return order == 0 ? left < right : order < 0
+                return order == 0 ? left < right : (order < 0) == (sign > 0)
             } catch {
                 failure = error
                 return left < right

@@ -21,9 +21,10 @@ extension Workspace {
             try self.performMatching(builtin, arguments)
         case .get, .getIn, .assoc, .dissoc, .update, .keys, .vals, .merge, .set, .conj, .contains:
             try self.performLookup(builtin, arguments)
-        case .list, .count, .first, .rest, .last, .nth, .take, .drop, .concat, .append, .cons, .reverse, .range, .zip:
+        case .list, .count, .first, .rest, .last, .nth, .take, .drop, .concat, .append, .cons, .reverse, .range, .zip,
+            .second:
             try self.performSequence(builtin, arguments)
-        case .sort, .sortBy, .distinct, .groupBy:
+        case .sort, .sortBy, .distinct, .groupBy, .frequencies:
             try self.performOrdering(builtin, arguments)
         case .sum, .min, .max, .mean, .countDistinct, .quantile, .median:
             try self.performAggregate(builtin, arguments)
@@ -31,6 +32,11 @@ extension Workspace {
             try self.performEncoding(builtin, arguments[0])
         case .parseTime, .formatTime:
             try self.performTime(builtin, arguments)
+        case .addTime, .truncateTime:
+            try self.performCalendar(builtin, arguments)
+        // Calls are lowered to closures, but a stored function from another version of the program can have this name.
+        case .fnil:
+            throw .invalidArgument(operation: builtin.name, reason: "it can only be called by its name")
         // The compiler expands builtins that call functions, and the machine routes those with effects.
         default:
             preconditionFailure("\(builtin.name) isn't performed here")

@@ -9,7 +9,7 @@ extension Workspace {
             elements.copy(arguments)
             return Value(.list, of: elements)
         case .count: return try self.countElements(arguments[0])
-        case .first, .last, .nth: return try self.element(builtin, arguments)
+        case .first, .second, .last, .nth: return try self.element(builtin, arguments)
         case .rest:
             let elements = try self.elements(arguments[0], builtin)
             return Value(.list, of: elements.slice(min(1, elements.count), elements.count))
@@ -65,6 +65,7 @@ extension Workspace {
         let elements = sequence.has(.list) ? sequence.elements : try self.elements(sequence, builtin)
         switch builtin {
         case .first: return elements.count > 0 ? elements[0] : .nil
+        case .second: return elements.count > 1 ? elements[1] : .nil
         case .last: return elements.count > 0 ? elements[elements.count - 1] : .nil
         default:
             let index = try self.integer(arguments[1], builtin)

@@ -472,8 +472,5 @@ struct FunctionUseCheck {
         return reached
     }
 
-    private func place(_ range: SourceRange) -> String {
-        let location = self.source.location(of: range.start)
-        return "\(location.line):\(location.column)"
-    }
+    private func place(_ range: SourceRange) -> String { self.source.shortPosition(of: range.start) }
 }

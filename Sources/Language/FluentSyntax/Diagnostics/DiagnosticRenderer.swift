@@ -17,22 +17,19 @@ package struct DiagnosticRenderer {
 
     /// One, with a newline at the end.
     package func text(_ diagnostic: Diagnostic) -> String {
-        let start = self.source.location(of: diagnostic.range.start)
         let severity = diagnostic.severity.rawValue
-        var text = "\(self.source.name):\(start.line):\(start.column): \(severity)[\(diagnostic.code)]: "
+        var text = "\(self.source.position(of: diagnostic.range.start)): \(severity)[\(diagnostic.code)]: "
         text += diagnostic.message + "\n"
-        text += self.excerpt(start, self.source.location(of: diagnostic.range.end))
+        text += self.excerpt(diagnostic.range)
         if !diagnostic.help.isEmpty { text += "help: \(diagnostic.help)\n" }
         return text
     }
 
     /// The source line, and a line with carets below the range's part of it.
-    private func excerpt(_ start: SourceLocation, _ end: SourceLocation) -> String {
-        let former = start.line > 1 ? self.source.line(start.line - 1) : ""
-        let line = Secret.masking(
-            Array(self.source.line(start.line).unicodeScalars),
-            behind: Array(former.unicodeScalars)
-        )
+    private func excerpt(_ range: SourceRange) -> String {
+        let (start, end) = (self.source.location(of: range.start), self.source.location(of: range.end))
+        let (previous, current) = self.source.lines(at: range.start)
+        let line = Secret.masking(Array(current.unicodeScalars), behind: Array(previous.unicodeScalars))
         let first = min(start.column - 1, line.count)
         let last = start.line == end.line ? min(end.column - 1, line.count) : line.count
         let cut = max(0, first - Self.lineLengthLimit / 2)

@@ -36,13 +36,17 @@ extension Lowering {
         let mark = self.scope.mark
         self.scope.enterFunction()
         var parameters: [Variable] = []
-        var seen: Set<String> = []
+        var patterns = Destructuring(warnsWhenUnused: function.warnsWhenUnused)
         for node in function.parameters {
             guard !node.isRestMarker else {
                 self.refuseRest(function, at: node.range)
                 continue
             }
-            if let name = node.symbol, !name.hasPrefix("_"), !seen.insert(name).inserted {
+            guard !node.isPattern else {
+                parameters.append(self.bindPattern(node, &patterns))
+                continue
+            }
+            if let name = node.symbol, !name.hasPrefix("_"), !patterns.names.insert(name).inserted {
                 self.diagnostics.error(
                     "duplicate-name",
                     "two parameters are called \(name)",
@@ -59,7 +63,7 @@ extension Lowering {
         return Lambda(
             name: function.name,
             parameters: parameters,
-            body: body,
+            body: patterns.wrapping(body),
             captured: self.scope.leaveFunction(),
             range: function.range
         )
@@ -152,8 +156,13 @@ extension Lowering {
         _ node: SyntaxNode,
         of form: SpecialForm
     ) -> [(name: SyntaxNode, value: SyntaxNode)]? {
+        // Only `for` takes alternating names and values in parentheses too.
+        if let items = node.elements, node.isPattern || form == .for,
+            form == .letrec ? items.first?.elements == nil : self.areAlternating(items)
+        {
+            return self.flatPairs(items, in: node, of: form)
+        }
         switch node.kind {
-        case .vector(let items) where items.first?.elements == nil: return self.flatPairs(items, in: node, of: form)
         case .list(let items), .vector(let items):
             var pairs: [(name: SyntaxNode, value: SyntaxNode)] = []
             for item in items {
@@ -198,6 +207,12 @@ extension Lowering {
             self.namesBeingBound.append(name)
             let value = self.lower(pair.value, name: name)
             self.namesBeingBound.removeLast()
+            guard !pair.name.isPattern else {
+                var pattern = Destructuring()
+                bindings.append(Binding(self.bindPattern(pair.name, &pattern), value))
+                bindings += pattern.bindings
+                continue
+            }
             let count = pair.value.lambdaParameters?.count
             guard let variable = self.bind(pair.name, what: "a binding", parameterCount: count) else { continue }
             bindings.append(Binding(variable, value))
@@ -237,9 +252,7 @@ extension Lowering {
         guard items.count >= 2, let header = items[1].elements else {
             return self.malformed(.for, "for needs a name and a list in parentheses", at: range)
         }
-        let isPaired = header.first?.elements != nil
-        let found = isPaired ? self.bindingPairs(items[1], of: .for) : self.flatPairs(header, in: items[1], of: .for)
-        guard let pairs = found, !pairs.isEmpty else {
+        guard let pairs = self.bindingPairs(items[1], of: .for), !pairs.isEmpty else {
             if header.isEmpty { return self.malformed(.for, "for needs a name and a list", at: items[1].range) }
             return Expression(.constant(.nil), range: range)
         }
@@ -251,22 +264,38 @@ extension Lowering {
         body: ArraySlice<SyntaxNode>,
         range: SourceRange
     ) -> Expression {
-        self.nested(pairs.count, in: range) { lowering in
+        self.nested(pairs.count + pairs.dropLast().reduce(0) { $0 + $1.name.partCount }, in: range) { lowering in
             let mark = lowering.scope.mark
-            var levels: [(variable: Variable, sequence: Expression)] = []
+            var levels: [(variable: Variable, sequence: Expression, pattern: Destructuring)] = []
             for pair in pairs {
                 let sequence = lowering.lower(pair.value)
-                let variable = lowering.bind(pair.name, what: "the element")
-                levels.append((variable ?? lowering.scope.bind("_", at: pair.name.range), sequence))
+                var pattern = Destructuring()
+                let variable =
+                    pair.name.isPattern
+                    ? lowering.bindPattern(pair.name, &pattern) : lowering.bind(pair.name, what: "the element")
+                levels.append((variable ?? lowering.scope.bind("_", at: pair.name.range), sequence, pattern))
             }
             var result = lowering.lowerBody(body, of: "for", range: range)
             lowering.leaveScope(mark)
             for (index, level) in levels.enumerated().reversed() {
                 let isNested = index < levels.count - 1
+                // The body of a nested loop must be the next loop, so one round of an extra loop binds each part.
+                if isNested {
+                    for binding in level.pattern.bindings.reversed() {
+                        let once = Expression(.list([binding.value]), range: binding.value.range)
+                        let loop = Expression.Kind.forEach(
+                            binding.variable,
+                            sequence: once,
+                            body: result,
+                            isNested: true
+                        )
+                        result = Expression(loop, range: range)
+                    }
+                }
                 let kind = Expression.Kind.forEach(
                     level.variable,
                     sequence: level.sequence,
-                    body: result,
+                    body: isNested ? result : level.pattern.wrapping(result),
                     isNested: isNested
                 )
                 result = Expression(kind, range: range)

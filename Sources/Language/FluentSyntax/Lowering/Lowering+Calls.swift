@@ -75,7 +75,7 @@ extension Lowering {
         }
         if !builtin.optionNames.isEmpty { return self.lowerCallWithOptions(builtin, items, range: range) }
         var arguments =
-            builtin.isOfTimes ? self.timeArguments(builtin, items) : items.dropFirst().map { self.lower($0) }
+            builtin.takesZone ? self.timeArguments(builtin, items) : items.dropFirst().map { self.lower($0) }
         if builtin == .emit, self.isStateful { return self.passing(arguments, range: range) }
         let signature = builtin.signature
         let isTooMany = signature.maximumCount.map { arguments.count > $0 } ?? false
@@ -87,14 +87,35 @@ extension Lowering {
                 at: range
             )
         }
+        if builtin == .fnil { return self.lowerFnil(arguments, range: range) }
         if builtin == .lookup { arguments[0] = self.lookedUpMap(arguments[0]) }
         self.checkFunctionArgument(of: builtin, items)
         if builtin == .actorAddress { self.checkActor(arguments[0], hasKey: arguments.count > 1, for: builtin) }
-        if builtin.isOfTimes { self.checkTimePattern(builtin, arguments) }
+        if builtin.takesZone { self.checkTimeArguments(builtin, arguments) }
+        self.checkSortOrder(of: builtin, arguments)
         if let definition = arguments.first, builtin.takesSubmittedJob {
             self.checkIsSubmitted(definition, for: builtin)
         }
         return Expression(.builtin(builtin, arguments: arguments), range: range)
+    }
+
+    /// Reports an order that is certainly neither `<` nor `>`, as in `(sort xs :desc)`.
+    private mutating func checkSortOrder(of builtin: Builtin, _ arguments: [Expression]) {
+        guard builtin == .sort || builtin == .sortBy, arguments.count == builtin.signature.maximumCount else { return }
+        let (order, list) = (arguments[arguments.count - 2], arguments[arguments.count - 1])
+        let isWrong =
+            switch (order.kind, list.kind) {
+            case (.constant(.builtin(.less)), _), (.constant(.builtin(.greater)), _): false
+            case (.constant, _), (.lambda, _), (.list, _), (_, .constant(.builtin)), (_, .constant(.keyword)): true
+            default: false
+            }
+        guard isWrong, !self.diagnostics.hasError(in: order.range) else { return }
+        self.diagnostics.error(
+            "sort-order",
+            "the order of \(builtin.name) is < or >, and comes before the list",
+            help: "write (\(builtin.name) \(builtin == .sort ? "" : "function ")> list) for descending order",
+            at: order.range
+        )
     }
 
     /// Reports the name of a job where what `submit-job` gives is needed.

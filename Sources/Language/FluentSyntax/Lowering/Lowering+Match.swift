@@ -169,7 +169,7 @@ extension Lowering {
         return isComplete ? .map(entries) : nil
     }
 
-    private mutating func patternKey(_ node: SyntaxNode) -> Constant? {
+    mutating func patternKey(_ node: SyntaxNode) -> Constant? {
         switch node.kind {
         case .nil, .boolean, .integer, .longInteger, .float, .string, .keyword, .quote:
             if case .quote(let inner) = node.kind { return self.constant(inner) }

@@ -94,7 +94,9 @@ extension Lowering {
         if let builtin = Builtin(name: name), self.isMessageName(builtin) { return nil }
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature
-            return !builtin.optionNames.isEmpty || builtin.isOfTimes
+            // These gained an optional argument; with that many arguments, released programs send a message.
+            if [.round, .sort, .sortBy].contains(builtin) { return count == signature.minimumCount }
+            return !builtin.optionNames.isEmpty || builtin.takesZone
                 || count >= signature.minimumCount && count <= signature.maximumCount ?? count
         }
     }
@@ -118,7 +120,7 @@ extension Lowering {
         guard let counts = messages[name] else {
             // A released program had no services, and has a reason to send a message called `response`.
             if let builtin = Builtin(name: name), builtin.isAddedAfterRelease,
-                builtin.handler == .http || self.globals.definesServices
+                builtin.handler == .http || builtin.handler == .pure || self.globals.definesServices
             {
                 return self.diagnostics.warning(
                     "unknown-message",

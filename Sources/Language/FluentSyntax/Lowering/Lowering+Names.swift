@@ -35,7 +35,7 @@ extension Lowering {
         }
         if let builtin = Builtin(name: name) {
             if builtin.isMiddleware { return self.lowerMiddleware(builtin, [], range: range) }
-            guard !builtin.repeatsCode, ![.withLock, .withCircuitBreaker, .consume].contains(builtin) else {
+            guard !builtin.repeatsCode, ![.withLock, .withCircuitBreaker, .consume, .fnil].contains(builtin) else {
                 let message = "\(name) works where it is called, and can't be handed on"
                 return self.fail("not-a-value", message, help: "write \(builtin.usage)", at: range)
             }
@@ -99,6 +99,8 @@ extension Lowering {
         "defun": "use (define (name a b) body…)",
         "let*": "use let: its bindings see the earlier ones",
         "progn": "use do",
+        "require": "write (import \"file.fl\") at the top level",
+        "include": "write (import \"file.fl\") at the top level",
         "print": "use println",
         "foldl": "use fold or reduce",
         "null?": "use nil? or empty?",
@@ -136,7 +138,7 @@ extension Lowering {
             self.diagnostics.error(
                 "malformed-form",
                 "expected a name for \(what), found \(node.description)",
-                help: "use match to take a value apart",
+                help: "write a name; let, for and parameters also take the patterns [a b] and {:key name}",
                 at: node.range
             )
             return nil

@@ -53,6 +53,9 @@ struct Lowering {
     private mutating func lowerTopLevel(_ form: SyntaxNode) -> Expression {
         guard case .list(let items) = form.kind, let head = items.first?.symbol else { return self.lower(form) }
         if SpecialForm(rawValue: head) == .define { return self.lowerDefine(items, range: form.range) }
+        if head == ImportBundler.formName, self.globals[head] == nil {
+            return self.refuseImport(isTopLevel: true, at: form.range)
+        }
         guard let defining = self.definingForm(head) else { return self.lower(form) }
         return defining.definition.lower(&self, items, form.range)
     }
@@ -166,8 +169,5 @@ struct Lowering {
         }
     }
 
-    func place(_ range: SourceRange) -> String {
-        let location = self.source.location(of: range.start)
-        return "\(location.line):\(location.column)"
-    }
+    func place(_ range: SourceRange) -> String { self.source.shortPosition(of: range.start) }
 }

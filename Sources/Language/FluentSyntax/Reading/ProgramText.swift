@@ -1,5 +1,8 @@
 /// The text of a program, however its author's editor saved it.
 enum ProgramText {
+    /// The length of the UTF-8 byte order mark at the start of a text, or 0.
+    static func markLength(of bytes: [UInt8]) -> Int { bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0 }
+
     /// The bytes as UTF-8 where they are UTF-16, which Notepad and PowerShell write; any others as they are, and those too
     /// that aren't valid.
     ///

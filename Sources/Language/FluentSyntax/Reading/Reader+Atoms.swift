@@ -174,6 +174,6 @@ extension Reader {
     }
 
     mutating func skipByteOrderMark() {
-        if self.bytes.starts(with: [0xEF, 0xBB, 0xBF]) { self.position = 3 }
+        self.position = ProgramText.markLength(of: self.bytes)
     }
 }

@@ -90,7 +90,8 @@ private struct EmissionCollector {
 
     private func shape(of builtin: Builtin, _ arguments: [ValueShape]) -> ValueShape {
         switch builtin {
-        case .count, .parseInt, .quotient, .remainder, .modulo, .hash, .now, .countDistinct: .integer
+        case .count, .parseInt, .quotient, .remainder, .modulo, .hash, .now, .countDistinct, .addTime, .truncateTime:
+            .integer
         case .parseFloat, .squareRoot: .float
         case .add, .subtract, .multiply, .increment, .decrement, .absolute:
             arguments.allSatisfy(\.isInteger) ? .integer : arguments.contains(.float) ? .float : .number
@@ -105,7 +106,7 @@ private struct EmissionCollector {
         case .list: .tuple(arguments)
         case .range: .list(.integer)
         case .first, .last, .nth: arguments.count <= 2 ? arguments.first?.element ?? .unknown : .unknown
-        case .rest, .reverse, .sort, .distinct: arguments.first.map { .list($0.element) } ?? .unknown
+        case .rest, .reverse, .sort, .distinct: arguments.last.map { .list($0.element) } ?? .unknown
         case .take, .drop, .filter: arguments.last.map { .list($0.element) } ?? .unknown
         default: .unknown
         }

@@ -43,14 +43,14 @@ extension Builtin {
     /// What it answers for arguments of these shapes, as far as that is known.
     func shape(for arguments: [FieldShape]) -> FieldShape {
         switch self {
-        case .get, .nth, .first, .last:
+        case .get, .nth, .first, .second, .last:
             switch arguments.first {
             case .row: self == .get ? .text : .unknown
             case .texts: .text
             case .elements(let element): element
             default: .unknown
             }
-        case .rest, .reverse, .sort, .distinct: arguments.first?.asList ?? .unknown
+        case .rest, .reverse, .sort, .distinct: arguments.last?.asList ?? .unknown
         case .take, .drop, .filter: arguments.last?.asList ?? .unknown
         case .split: .texts
         case .str, .lower, .upper, .trim, .replace, .join, .substring, .format, .toJSON, .formatTime, .name,
@@ -58,7 +58,7 @@ extension Builtin {
             .text
         case .add, .subtract, .multiply, .divide, .quotient, .remainder, .modulo, .increment, .decrement, .absolute,
             .floor, .ceiling, .round, .squareRoot, .power, .count, .parseInt, .parseFloat, .sum, .mean, .countDistinct,
-            .hash, .now:
+            .hash, .now, .addTime, .truncateTime:
             .number
         default: .unknown
         }

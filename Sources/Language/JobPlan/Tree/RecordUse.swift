@@ -61,7 +61,8 @@ private struct RecordUseFinder {
         case .getIn, .assoc, .dissoc, .update, .keys, .vals, .merge: self.readsFields = true
         case .isList, .isEmpty, .count, .first, .rest, .last, .nth, .take, .drop, .concat, .append, .cons, .conj,
             .reverse, .sort, .sortBy, .distinct, .map, .filter, .reduce, .fold, .flatMap, .groupBy, .zip, .any, .all,
-            .forEachCall, .apply, .sum, .min, .max, .mean, .countDistinct, .quantile, .set, .join:
+            .forEachCall, .apply, .sum, .min, .max, .mean, .countDistinct, .quantile, .set, .join, .second,
+            .frequencies:
             self.readsElements = true
         default: break
         }

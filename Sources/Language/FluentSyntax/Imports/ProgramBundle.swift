@@ -1,0 +1,52 @@
+/// The text of a program in which each `import` is replaced by the imported file.
+///
+/// A bundle is an ordinary program, so it is submitted, stored and sent to workers like one. It is a sequence of
+/// segments. Each has a header comment, `;#source BYTES LINE PATH`, then that many bytes and a newline. The path is
+/// relative to the main file and is empty for the main file, so the bytes do not depend on the working directory.
+struct ProgramBundle {
+    /// A run of bytes that were copied from one file.
+    struct Segment: Sendable {
+        /// The offset of its first byte in the bundle.
+        let start: Int
+        /// The number of its first line in the file.
+        let line: Int
+        let path: String
+    }
+
+    private static let marker = Array(";#source ".utf8)
+
+    private(set) var bytes: [UInt8] = []
+
+    /// Appends a part of a file, indented so that its first line keeps its columns.
+    mutating func append(_ range: Range<Int>, of source: SourceFile, path: String) {
+        let location = source.location(of: range.lowerBound)
+        let startsLine = location.line == 1 && range.lowerBound == ProgramText.markLength(of: source.bytes)
+        let indentation = startsLine ? 0 : location.column - 1
+        let header = "\(indentation + range.count) \(location.line) \(path)"
+        self.bytes += Self.marker
+        self.bytes += header.utf8.map { $0 < TextByte.space ? UInt8(ascii: "?") : $0 }
+        self.bytes.append(TextByte.newline)
+        self.bytes += repeatElement(TextByte.space, count: indentation)
+        self.bytes += source.bytes[range]
+        self.bytes.append(TextByte.newline)
+    }
+
+    /// Returns nil unless the whole text is a bundle; an edited bundle is treated as a single file.
+    static func segments(of bytes: [UInt8]) -> [Segment]? {
+        var segments: [Segment] = []
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            guard rest.starts(with: self.marker), let end = rest.firstIndex(of: TextByte.newline) else { return nil }
+            let fields = rest[..<end].dropFirst(self.marker.count)
+                .split(separator: TextByte.space, maxSplits: 2, omittingEmptySubsequences: false)
+                .map { String(decoding: $0, as: UTF8.self) }
+            rest = rest[(end + 1)...]
+            guard fields.count == 3, let count = UInt32(fields[0]), let line = UInt32(fields[1]),
+                rest.dropFirst(Int(count)).first == TextByte.newline
+            else { return nil }
+            segments.append(Segment(start: rest.startIndex, line: Int(line), path: fields[2]))
+            rest = rest.dropFirst(Int(count) + 1)
+        }
+        return segments
+    }
+}

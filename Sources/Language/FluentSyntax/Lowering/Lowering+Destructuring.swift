@@ -1,0 +1,168 @@
+/// Patterns in `let`, `for` and parameters, which are lowered to calls of `nth`, `drop` and `get`.
+extension Lowering {
+    /// The state of binding the patterns of one form.
+    struct Destructuring {
+        var warnsWhenUnused = true
+        /// The bindings of the parts, in the order of their evaluation.
+        fileprivate(set) var bindings: [Binding] = []
+        /// The names that have been bound, none of which may occur again.
+        var names: Set<String> = []
+
+        func wrapping(_ body: Expression) -> Expression {
+            self.bindings.isEmpty ? body : Expression(.let(self.bindings, body: body), range: body.range)
+        }
+    }
+
+    /// Binds the names of a pattern, and returns the variable that must receive the whole value.
+    mutating func bindPattern(_ pattern: SyntaxNode, _ state: inout Destructuring) -> Variable {
+        let whole = self.temporary("whole", at: pattern.range)
+        self.bindParts(of: pattern, from: whole, &state)
+        return whole
+    }
+
+    private mutating func bindParts(of pattern: SyntaxNode, from whole: Variable, _ state: inout Destructuring) {
+        let value = Expression(.variable(whole), range: pattern.range)
+        let parts: [(SyntaxNode, Expression.Kind)] =
+            switch pattern.kind {
+            case .vector(let items): self.listParts(items, of: value)
+            case .map(let items): self.mapParts(items, of: value)
+            default: []
+            }
+        for (node, kind) in parts {
+            let part = Expression(kind, range: pattern.range)
+            if node.isPattern {
+                let inner = self.temporary("part", at: node.range)
+                state.bindings.append(Binding(inner, part))
+                self.bindParts(of: node, from: inner, &state)
+                continue
+            }
+            if let name = node.symbol, !name.hasPrefix("_"), !state.names.insert(name).inserted {
+                let help = "give each part its own name; _ may be used several times"
+                self.diagnostics.error("duplicate-name", "\(name) is bound twice", help: help, at: node.range)
+            }
+            let variable = self.bind(node, what: "a part of the value", warnsWhenUnused: state.warnsWhenUnused)
+            if let variable { state.bindings.append(Binding(variable, part)) }
+        }
+    }
+
+    private mutating func listParts(_ items: [SyntaxNode], of value: Expression) -> [(SyntaxNode, Expression.Kind)] {
+        func constant(_ constant: Constant) -> Expression { Expression(.constant(constant), range: value.range) }
+        let count = items.firstIndex(where: \.isRestMarker) ?? items.count
+        var parts: [(SyntaxNode, Expression.Kind)] = items[..<count].enumerated().map { index, item in
+            (item, .builtin(.nth, arguments: [value, constant(.integer(Int64(index))), constant(.nil)]))
+        }
+        guard count < items.count else { return parts }
+        if items[count].symbol != "&" || items.count != count + 2 {
+            let message = "the remaining elements are bound by & and one name, at the end of the pattern"
+            self.diagnostics.error("malformed-form", message, help: "write [a b & others]", at: items[count].range)
+        }
+        let others = Expression.Kind.builtin(.drop, arguments: [constant(.integer(Int64(count))), value])
+        parts += items[count...].filter { !$0.isRestMarker }.map { ($0, others) }
+        return parts
+    }
+
+    private mutating func mapParts(_ items: [SyntaxNode], of value: Expression) -> [(SyntaxNode, Expression.Kind)] {
+        func lookup(_ key: Constant) -> Expression.Kind {
+            .builtin(.get, arguments: [value, Expression(.constant(key), range: value.range)])
+        }
+        var parts: [(SyntaxNode, Expression.Kind)] = []
+        for index in stride(from: 0, to: items.count - 1, by: 2) {
+            let (key, target) = (items[index], items[index + 1])
+            if key.keywordName == "keys", case .vector(let names) = target.kind, !names.contains(where: \.isPattern) {
+                parts += names.map { ($0, lookup(.keyword($0.symbol ?? ""))) }
+            } else if ["as", "or"].contains(key.keywordName) {
+                // In Clojure these are options; reading them as fields would silently bind nil.
+                self.diagnostics.error(
+                    "malformed-form",
+                    "a pattern has no option \(key.description)",
+                    help: "bind the map to a name and use (get map key default); a field of this name is written "
+                        + "as a string",
+                    at: key.range
+                )
+                self.refusedNames.formUnion(target.patternNames)
+            } else if let constant = self.patternKey(key) {
+                parts.append((target, lookup(constant)))
+            } else {
+                self.refusedNames.formUnion(key.patternNames + target.patternNames)
+            }
+        }
+        return parts
+    }
+
+    // MARK: The two shapes of bindings
+
+    /// Whether bindings alternate between targets and values, instead of being `(target value)` pairs.
+    ///
+    /// `[[a b] (f x)]` has both shapes. The reading in which all names are defined wins. If both qualify, brackets
+    /// throughout mean pairs, as they do in released programs.
+    mutating func areAlternating(_ items: [SyntaxNode]) -> Bool {
+        guard let first = items.first, first.elements != nil else { return true }
+        let targets = stride(from: 0, to: items.count, by: 2).map { items[$0] }
+        guard first.isPattern, items.count.isMultiple(of: 2), targets.allSatisfy(\.isBindable) else { return false }
+        let pairs = items.compactMap { $0.elements.flatMap { $0.count == 2 && $0[0].isBindable ? $0 : nil } }
+        guard pairs.count == items.count else { return true }
+        var (boundAsPairs, boundAsPatterns) = (Set<String>(), Set<String>())
+        var (fitsPairs, fitsPatterns) = (true, true)
+        for index in stride(from: 0, to: items.count, by: 2) {
+            let (even, odd) = (pairs[index], pairs[index + 1])
+            fitsPatterns = fitsPatterns && self.areDefined(odd[0].patternNames, orIn: boundAsPatterns)
+            fitsPairs = fitsPairs && self.areDefined(even[1].patternNames, orIn: boundAsPairs)
+            boundAsPairs.formUnion(even[0].patternNames + odd[0].patternNames)
+            boundAsPatterns.formUnion(items[index].patternNames)
+        }
+        guard fitsPairs == fitsPatterns else { return fitsPatterns }
+        guard items.allSatisfy(\.isPattern) else { return true }
+        guard fitsPairs else { return false }
+        self.diagnostics.warning(
+            "ambiguous-binding",
+            "this is read as a name and its value, not as a pattern",
+            help: "put each binding in parentheses: ((name value)…) or (([a b] value)…)",
+            at: first.range
+        )
+        return false
+    }
+
+    private func areDefined(_ names: [String], orIn bound: Set<String>) -> Bool {
+        names.allSatisfy { name in
+            bound.contains(name) || self.scope.contains(name) || self.globals[name] != nil || Builtin(name: name) != nil
+                || SpecialForm.isForm(name) || ConnectorName(rawValue: name) != nil || DataForm(rawValue: name) != nil
+                || StreamSetting(rawValue: name) != nil
+        }
+    }
+}
+
+extension SyntaxNode {
+    /// Whether it destructures a value when it is the target of a binding.
+    var isPattern: Bool {
+        switch self.kind {
+        case .vector, .map: true
+        default: false
+        }
+    }
+
+    /// An upper bound on the number of bindings that it adds as a pattern.
+    var partCount: Int {
+        switch self.kind {
+        case .vector(let items), .map(let items): items.reduce(items.count) { $0 + $1.partCount }
+        default: 0
+        }
+    }
+
+    /// Whether it is a name, or a pattern that consists of names.
+    fileprivate var isBindable: Bool {
+        switch self.kind {
+        case .symbol: true
+        case .vector(let items): items.allSatisfy(\.isBindable)
+        case .map(let items): stride(from: 1, to: items.count, by: 2).allSatisfy { items[$0].isBindable }
+        default: false
+        }
+    }
+
+    fileprivate var patternNames: [String] {
+        switch self.kind {
+        case .symbol(let name): [name]
+        case .vector(let items), .map(let items): items.flatMap(\.patternNames)
+        default: []
+        }
+    }
+}

@@ -1,0 +1,69 @@
+import Environment
+import FluentSyntax
+import PathCalls
+import Platform
+
+/// Reads the files that a program imports.
+enum ProgramImports {
+    /// Returns the program with its imports bundled, or the errors that prevent that.
+    ///
+    /// The imports of a program that is not a regular file, such as standard input, are relative to the working
+    /// directory.
+    static func bundle(_ source: SourceFile) -> Result<SourceFile, ImportBundler.Failure> {
+        let identity = PathCalls.isRegularFile(source.name) ? PathCalls.real(source.name) : nil
+        let main = ImportBundler.File(source: source, path: "", identity: identity ?? "")
+        let root = identity == nil ? "" : self.directory(of: source.name)
+        var loaded: [String: ImportBundler.File] = [:]
+        return Result { () throws(ImportBundler.Failure) in
+            try ImportBundler.bundle(main) { path, importer throws(ImportBundler.Unreadable) in
+                try self.load(path, importer, root: root, loaded: &loaded)
+            }
+        }
+    }
+
+    /// The identity of a file is its real path, so an importer that is a symbolic link is resolved first.
+    private static func load(
+        _ path: String,
+        _ importer: ImportBundler.File,
+        root: String,
+        loaded: inout [String: ImportBundler.File]
+    ) throws(ImportBundler.Unreadable) -> ImportBundler.File {
+        let target = self.join(self.directory(of: importer.identity), path)
+        guard let real = PathCalls.real(target) else {
+            throw ImportBundler.Unreadable(EnvironmentError.last("import '\(target)'").description)
+        }
+        if let known = loaded[real] { return known }
+        // Opening a pipe would block.
+        guard PathCalls.isRegularFile(real) else {
+            throw ImportBundler.Unreadable("can't import '\(target)': it is not a regular file")
+        }
+        let short = self.normalised(self.join(self.directory(of: importer.path), path))
+        let relative = PathCalls.real(self.join(root, short)) == real ? short : real
+        do {
+            let source = SourceFile(name: self.join(root, relative), bytes: try ProgramFile.read(real).bytes)
+            let file = ImportBundler.File(source: source, path: relative, identity: real)
+            loaded[real] = file
+            return file
+        } catch {
+            throw ImportBundler.Unreadable(error.message)
+        }
+    }
+
+    /// The part of a path up to and including its last slash.
+    private static func directory(of path: String) -> String {
+        path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+    }
+
+    private static func join(_ directory: String, _ path: String) -> String {
+        path.hasPrefix("/") ? path : directory + path
+    }
+
+    /// Removes `.` and `name/..` from a path.
+    private static func normalised(_ path: String) -> String {
+        var parts: [Substring] = []
+        for part in path.split(separator: "/") where part != "." {
+            if part == "..", let last = parts.last, last != ".." { parts.removeLast() } else { parts.append(part) }
+        }
+        return (path.hasPrefix("/") ? "/" : "") + parts.joined(separator: "/")
+    }
+}
