@@ -41,9 +41,8 @@ final class DeadLetterWriter {
         line.append(",\"error\":")
         line.append(json: error.code.message(evaluating: "one key"))
         if let source = self.source {
-            let place = source.location(of: error.range.start)
             line.append(",\"at\":")
-            line.append(json: "\(source.name):\(place.line):\(place.column)")
+            line.append(json: source.position(of: error.range.start))
         }
         line.append("}\n")
         let bytes = line.bytes

@@ -24,9 +24,9 @@ package struct PlanExplanation: Sendable {
     }
 
     private var header: [String] {
-        let place = self.source.location(of: self.job.definition.range.start)
+        let position = self.source.position(of: self.job.definition.range.start)
         return [
-            "job \(self.job.definition.name) (\(self.source.name):\(place.line):\(place.column))",
+            "job \(self.job.definition.name) (\(position))",
             "  on error: \(self.job.graph.onError.summary)",
             "  kernels: \(self.job.graph.kernelsEnabled ? "on" : "off")",
         ]

@@ -5,10 +5,7 @@ import WireFormat
 extension Rewrite {
     /// What was done or not, why, and about which place.
     func line(in source: SourceFile) -> String {
-        let place = self.range.map { range in
-            let location = source.location(of: range.start)
-            return " at \(location.line):\(location.column)"
-        }
+        let place = self.range.map { " at \(source.shortPosition(of: $0.start))" }
         return "\(self.isApplied ? "+" : "-") \(self.name.rawValue): \(self.reason)\(place ?? "")"
     }
 
@@ -28,7 +25,7 @@ extension SourceFile {
         guard let range else { return .null }
         let location = self.location(of: range.start)
         return .object([
-            .init("file", .string(self.name)),
+            .init("file", .string(self.fileName(at: range.start))),
             .init("line", .count(location.line)),
             .init("column", .count(location.column)),
         ])

@@ -15,9 +15,9 @@ package struct StreamExplanation: Sendable {
     /// Both plans as a tree of lines.
     package var text: String {
         let definition = self.plan.definition
-        let place = self.source.location(of: definition.range.start)
+        let position = self.source.position(of: definition.range.start)
         var lines = [
-            "stream \(definition.name) (\(self.source.name):\(place.line):\(place.column))",
+            "stream \(definition.name) (\(position))",
             "  on error: \(definition.settings.onError.summary)",
         ]
         lines += ["", "logical plan"] + definition.steps.map { "  \($0.name) \($0.summary)" }

@@ -69,8 +69,12 @@ struct CheckCommand: ToolCommand {
         let check = CombinerCheck(parameters: self.parameters, seed: self.seed ?? SystemEntropy().next() >> 32)
         for path in self.jobs {
             do {
-                let source = try ProgramFile.read(path)
-                let checked = CheckedFile.check(source, defaults: self.defaults, parameters: self.values)
+                let main = try ProgramFile.read(path)
+                let (source, checked) = CheckedFile.bundleAndCheck(
+                    main,
+                    defaults: self.defaults,
+                    parameters: self.values
+                )
                 var report = DiagnosticReport(source: source, diagnostics: checked.diagnostics)
                 // What one that doesn't check would read nobody knows.
                 read = checked.program.flatMap { read?.merged(with: $0.parameters) }

@@ -31,10 +31,22 @@ struct CheckedFile: Sendable {
     }
 
     static func load(_ source: SourceFile, parameters: [String: String] = [:]) throws(Problem) -> CheckedFile {
-        let checked = Self.check(source, parameters: parameters)
+        let (source, checked) = Self.bundleAndCheck(source, parameters: parameters)
         let report = DiagnosticReport(source: source, diagnostics: checked.diagnostics)
         guard let program = checked.program, !report.hasErrors else { throw .wrong(report) }
         return CheckedFile(source: source, program: program, warnings: report)
+    }
+
+    /// Bundles the imports of a program and checks it; the diagnostics refer to the returned text.
+    static func bundleAndCheck(
+        _ main: SourceFile,
+        defaults: [String: String]? = nil,
+        parameters: [String: String]
+    ) -> (source: SourceFile, checked: CheckedProgram) {
+        switch ProgramImports.bundle(main) {
+        case .success(let source): (source, Self.check(source, defaults: defaults, parameters: parameters))
+        case .failure(let failure): (failure.source, CheckedProgram(program: nil, diagnostics: failure.diagnostics))
+        }
     }
 
     /// Checks a program, the calls of this build's connectors included.

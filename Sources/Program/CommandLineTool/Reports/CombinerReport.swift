@@ -70,7 +70,7 @@ struct CombinerReport: Sendable {
     func json(_ source: SourceFile) -> JSONValue {
         let start = source.location(of: self.range.start)
         var members: [JSONValue.Member] = [
-            .init("file", .string(source.name)),
+            .init("file", .string(source.fileName(at: self.range.start))),
             .init("line", .integer(Int64(start.line))),
             .init("column", .integer(Int64(start.column))),
             .init("job", .string(self.job)),

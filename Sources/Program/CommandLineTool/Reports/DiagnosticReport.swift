@@ -25,7 +25,7 @@ struct DiagnosticReport: Sendable {
         let start = self.source.location(of: diagnostic.range.start)
         let end = self.source.location(of: diagnostic.range.end)
         return .object([
-            .init("file", .string(self.source.name)),
+            .init("file", .string(self.source.fileName(at: diagnostic.range.start))),
             .init("line", .integer(Int64(start.line))),
             .init("column", .integer(Int64(start.column))),
             .init("endLine", .integer(Int64(end.line))),

@@ -54,8 +54,7 @@ final class HostedProgram: Sendable {
     /// ` at shop.fl:12:5`, or nothing.
     func position(of outcome: TaskResult.Outcome) -> String {
         guard case .failed(let error) = outcome, error.range.start >= 0 else { return "" }
-        let location = self.source.location(of: error.range.start)
-        return " at \(self.source.name):\(location.line):\(location.column)"
+        return " at \(self.source.position(of: error.range.start))"
     }
 
     /// One line of bounded length, because the message may quote a client's text.
