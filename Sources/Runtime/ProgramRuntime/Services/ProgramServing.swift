@@ -35,7 +35,7 @@ final class ProgramServing: Sendable {
         guard self.node(in: context) != nil || context.membership.access == nil else {
             throw .host(
                 message:
-                    "the top level of this program does not run on a node, so it cannot call services; use 'weir eval' or 'weir submit'"
+                    "the top level of this program does not run on a node, so it cannot call services; use 'weir submit'"
             )
         }
         return self.services(in: context)
