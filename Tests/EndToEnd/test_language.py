@@ -248,17 +248,19 @@ class OnCluster(harness.WithCluster):
         self.assertEqual("".join(part.read_text() for part in (self.directory / "out").glob("part*")), SUMMARY + "\t3\n")
 
     def test_actors_and_services_run_imported_functions(self):
-        self.submit_and_delete(
+        job = self.submit_and_delete(
             "served.fl",
             f"""(define totals (distributed-map "totals"))
             (define-distributed-actor a :placement 'singleton
               (receive ((run f reply-to) (! reply-to [(summary {WORDS}) (update! totals 1 f 5) (update! totals 2 (fnil inc 1))]))))
-            (define-service s :operations {{:run (lambda () [(await (? (actor a) (run add))) (update! totals 1 (fnil * 1) 2)])
-                                           :fail (lambda () (broken 1))}})""",
+            (define-service s :port 0
+              :endpoints [(GET "/run" (lambda (_) [(await (? (actor a) (run add))) (update! totals 1 (fnil * 1) 2)]))
+                          (GET "/fail" (lambda (_) (broken 1)))])""",
         )
-        serving.eventually(lambda: len(serving.instances(self.alive().http, "s")) == 3, "the service runs")
-        self.assertEqual(self.evaluate('(remote-call "s/run")'), f'[["{SUMMARY}" 5 2] 10]')
-        self.assertIn("gone/lib.fl:7:3", self.weir("eval", "-e", '(remote-call "s/fail")', check=False).stderr)
+        address = self.addresses("s")[-1]
+        self.assertEqual(serving.request(address, "GET", "/run").json, [[SUMMARY, 5, 2], 10])
+        serving.request(address, "GET", "/fail")
+        serving.eventually(lambda: "gone/lib.fl:7:3" in self.weir("logs", job).stdout, "the log names the imported file")
 
     def test_eval_bundles_the_imports_of_its_jobs(self):
         self.write("eval/lib.fl", LIBRARY)
@@ -266,10 +268,19 @@ class OnCluster(harness.WithCluster):
         program = self.write(
             "eval/main.fl",
             f"""(import "lib.fl")
-            (define-mapreduce j :input (distributed-files "{path}") :map (lambda (line) (emit (summary (split line " ")) 1)))
+            (define-mapreduce j :input (distributed-files "{path}") :output (distributed-path "{self.directory}/eval/out")
+              :map (lambda (line) (emit (summary (split line " ")) 1)))
             (println (job:get-results (submit-job j)))""",
         )
         self.assertIn(SUMMARY, self.weir("eval", program).stdout)
+
+    def test_the_advice_on_calling_a_service_from_eval_works(self):
+        self.submit("called.fl", "(define-service called :operations {:one (lambda () 41)})")
+        serving.eventually(lambda: serving.instances(self.alive().http, "called"), "the service runs")
+        call = self.write("call.fl", '(println (inc (remote-call "called/one")))')
+        self.assertIn("'weir submit'", self.weir("eval", call, check=False).stderr)
+        job = self.submit("call.fl", call.read_text())
+        serving.eventually(lambda: "42" in self.weir("logs", job).stdout.split(), "the call returns")
 
     def test_a_node_does_not_read_an_import(self):
         path = self.write("readable.fl", "(println 1)")
