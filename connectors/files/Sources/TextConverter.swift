@@ -109,13 +109,23 @@ final class LibraryConverter: TextConverter {
 
     private static let replacement: [UInt8] = [0xEF, 0xBF, 0xBD]
 
+    /// For an encoding, the variant that has the characters which files often contain although the encoding lacks them.
+    private static let variants = ["BIG5-HKSCS": "CP950", "GB18030": "CP936", "EUC-JP": "EUC-JP-MS", "CP949": "EUC-KR"]
+
+    private let name: String
+    private let framing: CharacterFraming
     private let descriptor: iconv_t
+
+    /// Loaded at the first character that the encoding lacks.
+    private lazy var variant = Self.variants[self.name].flatMap { LibraryConverter($0) }
 
     /// Nil where the library doesn't have the encoding.
     init?(_ name: String) {
         let descriptor = unsafe iconv_open("UTF-8", name)
         guard let descriptor = unsafe descriptor, Int(bitPattern: descriptor) != -1 else { return nil }
         unsafe self.descriptor = descriptor
+        self.name = name
+        self.framing = CharacterFraming(name)
     }
 
     deinit {
@@ -127,26 +137,65 @@ final class LibraryConverter: TextConverter {
         into output: UnsafeMutableRawBufferPointer,
         isLast: Bool
     ) -> (consumed: Int, produced: Int) {
-        var from = unsafe UnsafeMutablePointer(mutating: input.baseAddress?.assumingMemoryBound(to: CChar.self))
-        var to = unsafe output.baseAddress?.assumingMemoryBound(to: CChar.self)
-        var (left, room) = (input.count, output.count)
-        while left > 0, room >= Self.roomNeeded {
-            if unsafe iconv(self.descriptor, &from, &left, &to, &room) != -1 { break }
-            let code = errno
-            // More room, or more input: another call.
-            if code == E2BIG || (code == EINVAL && !isLast) { break }
-            guard room >= Self.roomNeeded else { break }
-            for byte in Self.replacement {
-                unsafe to?.pointee = CChar(bitPattern: byte)
-                unsafe to = to.map { unsafe $0 + 1 }
+        var (consumed, produced) = (0, 0)
+        while consumed < input.count, output.count - produced >= Self.roomNeeded {
+            let start = consumed
+            guard let code = unsafe self.step(input, &consumed, output, &produced) else { break }
+            // The UHC module of glibc reports this character after it has consumed it.
+            if code == EILSEQ, self.name == "CP949", consumed - start >= 2,
+                unsafe input[consumed - 2] == 0xA2 && input[consumed - 1] == 0xE8
+            {
+                consumed -= 2
             }
-            room -= Self.replacement.count
-            let skipped = code == EINVAL ? left : 1
-            unsafe from = from.map { unsafe $0 + skipped }
-            left -= skipped
+            let next = unsafe Array(input[consumed...].prefix(CharacterFraming.lengthLimit))
+            let needsInput = !isLast && (code == EINVAL || next.count < CharacterFraming.lengthLimit)
+            guard code != E2BIG, !needsInput, !next.isEmpty, output.count - produced >= Self.roomNeeded else { break }
+            // Encodings with combining marks hold the previous letter back.
+            if self.framing == .singleByte { unsafe self.flush(output, &produced) }
+            let length = self.framing.invalidLength(next)
+            for byte in self.variant?.character(Array(next.prefix(length))) ?? Self.replacement {
+                unsafe output[produced] = byte
+                produced += 1
+            }
+            consumed += length
         }
-        // What waits for a second character has none.
-        if isLast, left == 0, room >= Self.roomNeeded { _ = unsafe iconv(self.descriptor, nil, nil, &to, &room) }
-        return (input.count - left, output.count - room)
+        if isLast, consumed == input.count, output.count - produced >= Self.roomNeeded {
+            unsafe self.flush(output, &produced)
+        }
+        return (consumed, produced)
+    }
+
+    /// Converts as much as possible, and returns the error code if that is not the whole input.
+    private func step(
+        _ input: UnsafeRawBufferPointer,
+        _ consumed: inout Int,
+        _ output: UnsafeMutableRawBufferPointer,
+        _ produced: inout Int
+    ) -> Int32? {
+        let start = unsafe input.baseAddress?.advanced(by: consumed).assumingMemoryBound(to: CChar.self)
+        var from = unsafe UnsafeMutablePointer(mutating: start)
+        var to = unsafe output.baseAddress?.advanced(by: produced).assumingMemoryBound(to: CChar.self)
+        var (left, room) = (input.count - consumed, output.count - produced)
+        let code = unsafe iconv(self.descriptor, &from, &left, &to, &room) == -1 ? errno : nil
+        (consumed, produced) = (input.count - left, output.count - room)
+        return code
+    }
+
+    /// Writes a character that was held back in case a combining mark follows.
+    private func flush(_ output: UnsafeMutableRawBufferPointer, _ produced: inout Int) {
+        var to = unsafe output.baseAddress?.advanced(by: produced).assumingMemoryBound(to: CChar.self)
+        var room = output.count - produced
+        _ = unsafe iconv(self.descriptor, nil, nil, &to, &room)
+        produced = output.count - room
+    }
+
+    /// The UTF-8 of one character, or nil if this encoding lacks it or reads it as a control code.
+    private func character(_ bytes: [UInt8]) -> [UInt8]? {
+        let output = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.roomNeeded, alignment: 1)
+        defer { unsafe output.deallocate() }
+        var (consumed, produced) = (0, 0)
+        let code = unsafe bytes.withUnsafeBytes { unsafe self.step($0, &consumed, output, &produced) }
+        let text = unsafe Array(output[0..<produced])
+        return code == nil && text.count > 1 && (text[0] != 0xC2 || text[1] >= 0xA0) ? text : nil
     }
 }
