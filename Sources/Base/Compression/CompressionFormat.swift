@@ -21,7 +21,17 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
             }
         }
         guard let format else { return nil }
-        self = format
+        self = unsafe format == .zstd && Self.hasLz4AfterSkippableFrames(bytes) ? .lz4 : format
+    }
+
+    /// Zstd and lz4 have the same skippable frames, so the first other frame decides.
+    private static func hasLz4AfterSkippableFrames(_ bytes: UnsafeRawBufferPointer) -> Bool {
+        let word = { (offset: Int) in
+            Int(UInt32(littleEndian: unsafe bytes.loadUnaligned(fromByteOffset: offset, as: UInt32.self)))
+        }
+        var offset = 0
+        while offset + 8 <= bytes.count, word(offset) & ~0xF == 0x184D_2A50 { offset += 8 + word(offset + 4) }
+        return offset + 4 <= bytes.count && word(offset) == 0x184D_2204
     }
 
     /// The format that a file's name speaks of; what is in it may be something else.

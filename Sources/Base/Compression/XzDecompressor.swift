@@ -8,6 +8,9 @@ final class XzDecompressor: DecompressionMachine {
     /// What the dictionary of a stream may take: `xz -9` makes those of 64 MiB, and a header can claim 4 GiB.
     static let memoryLimit: UInt64 = 256 << 20
 
+    /// The decoder needs some memory in addition to its dictionary.
+    private static let overheadBytes: UInt64 = 1 << 20
+
     private let stream: UnsafeMutablePointer<lzma_stream>
 
     init() throws(CompressionError) {
@@ -26,7 +29,9 @@ final class XzDecompressor: DecompressionMachine {
         isAtBoundary: Bool,
         offset: Int64
     ) throws(CompressionError) -> DecompressionStep {
-        if isAtBoundary, unsafe lzma_stream_decoder(self.stream, Self.memoryLimit, 0) != LZMA_OK { throw .outOfMemory }
+        if isAtBoundary, unsafe lzma_stream_decoder(self.stream, Self.memoryLimit + Self.overheadBytes, 0) != LZMA_OK {
+            throw .outOfMemory
+        }
 
         unsafe self.stream.pointee.next_in = input.baseAddress?.assumingMemoryBound(to: UInt8.self)
         unsafe self.stream.pointee.avail_in = input.count

@@ -23,7 +23,9 @@ enum FileContent {
             return
         }
         if let format = unsafe CompressionFormat(sniffing: head) {
-            self = .compressed(format)
+            // Both formats may begin with a skippable frame, which can be longer than the head.
+            let isLz4 = format == .zstd && (unsafe head[0] != 0x28) && CompressionFormat(fileName: fileName) == .lz4
+            self = .compressed(isLz4 ? .lz4 : format)
             return
         }
         // What a broken transfer leaves of a compressed file is no text.

@@ -1,10 +1,11 @@
+internal import Compression
 internal import ConnectorKit
 
 /// Formats that aren't text and that Weir doesn't read, with what makes text of them.
 enum ForeignFormat: CaseIterable {
     case tar, spreadsheet, openDocument, zip, sevenZip, rar
     case parquet, orc, avro, arrow, sequenceFile, hdf5, sqlite
-    case pdf, oldOffice, compress, lzma, lzip, snappy, image, program
+    case pdf, oldOffice, compress, lzma, lzip, lzop, legacyLz4, zlib, snappy, image, program
 
     /// Recognises a format by the first bytes of a file.
     ///
@@ -38,6 +39,9 @@ enum ForeignFormat: CaseIterable {
         case .compress: return Self.has([0x1F, 0x9D], in: head)
         case .lzma: return Self.has([0x5D, 0, 0], in: head) && fileName.hasSuffix(".lzma")
         case .lzip: return Self.has("LZIP\u{1}", in: head)
+        case .lzop: return Self.has([0x89, 0x4C, 0x5A, 0x4F, 0], in: head)
+        case .legacyLz4: return Self.has([0x02, 0x21, 0x4C, 0x18], in: head)
+        case .zlib: return ZlibProbe.matches(head)
         case .snappy: return Self.has([0xFF, 6, 0, 0, 0x73, 0x4E, 0x61, 0x50, 0x70, 0x59], in: head)
         case .image:
             return Self.has([0x89, 0x50, 0x4E, 0x47, 0x0D, 0x0A], in: head) || Self.has([0xFF, 0xD8, 0xFF], in: head)
@@ -77,6 +81,9 @@ enum ForeignFormat: CaseIterable {
         case .compress: "compressed with 'compress'"
         case .lzma: "compressed with the old lzma"
         case .lzip: "compressed with lzip"
+        case .lzop: "compressed with lzop"
+        case .legacyLz4: "compressed in the legacy format of lz4"
+        case .zlib: "compressed with zlib (deflate)"
         case .snappy: "compressed with snappy"
         case .image: "an image"
         case .program: "a program"
@@ -104,6 +111,11 @@ enum ForeignFormat: CaseIterable {
         case .compress: "unpack it with `uncompress \(name)`"
         case .lzma: "unpack it with `xz -d \(name)`"
         case .lzip: "unpack it with `lzip -d \(name)`"
+        case .lzop: "unpack it with `lzop -d \(name)`"
+        case .legacyLz4: "unpack it with `lz4 -dc \(name) > unpacked`"
+        case .zlib:
+            "unpack it with `python3 -c 'import sys, zlib; sys.stdout.buffer.write(zlib.decompress("
+                + "sys.stdin.buffer.read()))' < \(name) > unpacked`"
         case .snappy: "unpack it with `snzip -d \(name)`"
         case .image, .program: "name files of text, or read it as a whole with :format 'bytes"
         }

@@ -1,0 +1,19 @@
+/// Recognises zlib streams (RFC 1950), whose two bytes of header also occur at the beginning of text.
+package enum ZlibProbe {
+    /// Room for what the first bytes of a file inflate to; deflate compresses by a factor of at most 1,032.
+    private static let outputBytes = 1 << 20
+
+    /// Whether `head` is a complete zlib stream, or the valid beginning of one that contains bytes that text doesn't.
+    package static func matches(_ head: [UInt8]) -> Bool {
+        guard head.count > 2, head[0] & 0x8F == 8, (Int(head[0]) << 8 | Int(head[1])) % 31 == 0,
+            let inflater = try? GzipDecompressor()
+        else { return false }
+        let output = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.outputBytes, alignment: 16)
+        defer { unsafe output.deallocate() }
+        let step = unsafe head.withUnsafeBytes {
+            try? unsafe inflater.step($0, into: output, isAtBoundary: true, offset: 0)
+        }
+        guard let step else { return false }
+        return step.isAtBoundary || head.contains { $0 > 0 && $0 < 9 }
+    }
+}
