@@ -18,6 +18,7 @@ extension OptionDeclaration {
     public static let writtenStreamFormat = [OptionDeclaration("format", .format(Self.formats))] + Self.csvStreamed
 
     static let csvStreamed = [
+        OptionDeclaration("escape-formulas", .boolean),
         OptionDeclaration("header", .refused("streams write no first line of names; leave it out")),
         OptionDeclaration("separator", .separator),
     ]
@@ -26,7 +27,8 @@ extension OptionDeclaration {
         OptionDeclaration("comment", .separator),
         OptionDeclaration("decimal", .word([",", "."])),
         OptionDeclaration("escape", .either([.separator, .word(["\""])])),
-        OptionDeclaration("header", .boolean), OptionDeclaration("separator", .separator),
+        OptionDeclaration("header", .boolean), OptionDeclaration("quote", .boolean),
+        OptionDeclaration("separator", .separator),
         OptionDeclaration("short-rows", .boolean),
         OptionDeclaration("skip", .integer(0...1_000, noun: "a number of lines, at most 1000")),
         OptionDeclaration(
@@ -36,6 +38,7 @@ extension OptionDeclaration {
     ]
 
     static let csvWritten = [
+        OptionDeclaration("escape-formulas", .boolean),
         OptionDeclaration("header", .either([.boolean, .texts("the name of a column")])),
         OptionDeclaration("separator", .separator),
     ]

@@ -17,8 +17,30 @@ public struct SplitPlace: Hashable, Sendable {
     /// Each name once.
     public let fields: [Field]
 
+    /// The fields that the path names without giving them a value.
+    package var emptyFields: [String] = []
+
+    /// False for a pipe, which can be read only once.
+    package var isRepeatable = true
+
+    /// The types that the engine inferred for all splits of the source.
+    package var schema: SchemaReference?
+
+    package var fieldNames: [String] { self.fields.map(\.name) + self.emptyFields }
+
     public init(file: String, fields: [Field] = []) {
         self.file = file
         self.fields = fields
     }
+}
+
+/// Carries an object of the engine, whose type the connectors don't know.
+package struct SchemaReference: Hashable, Sendable {
+    package let object: any AnyObject & Sendable
+
+    package init(_ object: any AnyObject & Sendable) { self.object = object }
+
+    package static func == (left: Self, right: Self) -> Bool { left.object === right.object }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self.object)) }
 }

@@ -34,6 +34,7 @@ struct SinkConfiguration: Sendable {
             OptionDeclaration("max-backoff", Self.timeRule(atLeast: 1)),
             OptionDeclaration("method", .word(["POST", "PUT", "PATCH"])),
             OptionDeclaration("retry-for", Self.timeRule(atLeast: 0)),
+            OptionDeclaration("escape-formulas", .boolean),
             OptionDeclaration("separator", .separator),
             OptionDeclaration("timeout", Self.timeRule(atLeast: 1)),
         ]

@@ -11,6 +11,12 @@ package struct CSVDialect: Hashable, Sendable {
     /// What stands before a quote inside of quotes where that isn't doubled; the quote itself: nothing does.
     package var escape: UInt8?
 
+    /// Whether quotes can enclose fields; nil means that they can, with a warning if that looks wrong.
+    package var quotes: Bool?
+
+    /// Whether written text that a spreadsheet would evaluate gets a leading apostrophe; nil means no, with a warning.
+    package var escapesFormulas: Bool?
+
     /// Lines above the table.
     package var skippedLines: Int?
 
@@ -26,7 +32,7 @@ package struct CSVDialect: Hashable, Sendable {
     package var decimal: UInt8?
 
     /// Columns that a program reads without saying what stands for them where they aren't there.
-    package internal(set) var requiredNames: [String] = []
+    package var requiredNames: [String] = []
 
     /// What the first line of output calls the columns; nil: as they are emitted.
     package var names: [String]?
@@ -36,6 +42,15 @@ package struct CSVDialect: Hashable, Sendable {
 
     package static let quote = UInt8(ascii: "\"")
     package static let standardSeparator = UInt8(ascii: ",")
+
+    /// The highest column number that a name such as `column5` may have.
+    private static let positionLimit = 65_536
+
+    /// The index of the column that a name such as `column5` stands for in a table without a header.
+    package static func position(named name: String) -> Int? {
+        guard name.hasPrefix("column"), let number = Int(name.dropFirst("column".count)) else { return nil }
+        return (1...Self.positionLimit).contains(number) && name == "column\(number)" ? number - 1 : nil
+    }
 
     package init(hasHeader: Bool = false, separator: UInt8? = nil) {
         self.hasHeader = hasHeader
@@ -47,7 +62,7 @@ package struct CSVDialect: Hashable, Sendable {
 package enum CSVTypes: Hashable, Sendable {
     /// Text, all of them.
     case text
-    /// What those at the beginning of a file look like.
+    /// Inferred from the cells of all files of the source.
     case inferred
     /// By the names of their columns; all others are text.
     case named([String: CSVCellType])

@@ -15,20 +15,38 @@ package struct EmittedNames: Hashable, Sendable {
     /// One for a value, or for each element of a list; nil where one of them has none.
     package let values: [String]?
 
+    /// The name of each element, if it has one, of a key that is written as a list.
+    package private(set) var keyParts: [String?]?
+
     package init(key: String?, values: [String]?) {
         self.key = key
         self.values = values
     }
 
     /// The names in the first `emit` of a function; nil where there is none.
-    init?(in function: Expression?) {
-        guard let function, let arguments = Self.firstEmission(in: function), arguments.count == 2 else { return nil }
+    ///
+    /// A reduce that passes its key on gets the parts of that key from `map`.
+    init?(in function: Lambda?, after map: Lambda? = nil) {
+        guard let function, let arguments = Self.firstEmission(in: function.body), arguments.count == 2 else {
+            return nil
+        }
+        self.keyParts = Self.parts(of: arguments[0])
+        if case .variable(let variable) = arguments[0].kind, variable == function.parameters.first, let map {
+            self.keyParts = Self.firstEmission(in: map.body)?.first.flatMap { Self.parts(of: $0) }
+        }
         self.key = Self.name(of: arguments[0])
         if case .list(let elements) = arguments[1].kind {
             let names = elements.compactMap { Self.name(of: $0) }
             self.values = names.count == elements.count ? names : nil
         } else {
             self.values = Self.name(of: arguments[1]).map { [$0] }
+        }
+    }
+
+    private static func parts(of key: Expression) -> [String?]? {
+        switch key.kind {
+        case .list(let elements), .builtin(.list, let elements): elements.map { self.name(of: $0) }
+        default: nil
         }
     }
 

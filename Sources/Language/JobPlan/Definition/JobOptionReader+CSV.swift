@@ -13,6 +13,8 @@ extension JobOptionReader {
         dialect.escape = self.character("escape", of: call, allowsQuote: true)
         dialect.comment = self.character("comment", of: call)
         dialect.allowsShortRows = self.flag("short-rows", of: call)
+        dialect.quotes = self.optionalFlag("quote", of: call)
+        dialect.escapesFormulas = self.optionalFlag("escape-formulas", of: call)
         if let lines = call.option("skip"), lines != .nil {
             if case .integer(let count) = lines, (0...1_000).contains(count) {
                 dialect.skippedLines = Int(count)
@@ -22,11 +24,17 @@ extension JobOptionReader {
         }
         dialect.types = self.types(of: call)
         self.readDecimal(of: call, into: &dialect)
-        if dialect.types != .text, dialect.types != .inferred, !dialect.hasHeader {
-            let help = "write :header true, or :types 'infer"
+        if case .named(let types) = dialect.types, !dialect.hasHeader,
+            types.keys.contains(where: { CSVDialect.position(named: $0) == nil })
+        {
+            let help = "write :header true, or name them by position, as in :types {:column2 'float}"
             self.refuse("types", of: call, "names columns, and there is no header", help: help)
         }
         return dialect
+    }
+
+    private mutating func optionalFlag(_ name: String, of call: ConnectorCall) -> Bool? {
+        (call.option(name) ?? .nil) == .nil ? nil : self.flag(name, of: call)
     }
 
     private mutating func readDecimal(of call: ConnectorCall, into dialect: inout CSVDialect) {

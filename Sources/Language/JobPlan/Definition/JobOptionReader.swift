@@ -34,7 +34,7 @@ struct JobOptionReader {
         if let input { settings.format = self.format(of: input, fallback: self.values["format"]) }
         if let output {
             settings.sinkFormat = self.sinkFormat(of: output)
-                .naming(EmittedNames(in: (reduce ?? map)?.lambda.body))
+                .naming(EmittedNames(in: (reduce ?? map)?.lambda, after: reduce == nil ? nil : map?.lambda))
             settings.isSorted = self.flag("sorted", of: output)
             if settings.isSorted, map != nil, self.form.options.allSatisfy({ $0.name != "reduce" }) {
                 self.report(
