@@ -136,9 +136,8 @@ import Testing
 
         #expect(found[0] == .map(["n": "7", "price": "1.5", "zip": "01234", "ok": "true"]))
         #expect(found[1] == .map(["n": "", "price": "2.0", "zip": "9", "ok": "false"]))
-        #expect(throws: CSVError.cell("x", column: "n", type: .integer, isInferred: true, decimalMarks: [])) {
-            try CSVProbe(dialect: dialect).readFile(start + "x,1,1,true\n")
-        }
+        let error = #expect(throws: CSVError.self) { try CSVProbe(dialect: dialect).readFile(start + "x,1,1,true\n") }
+        #expect(error?.description.hasPrefix("'x' in the column 'n' is no integer") == true)
     }
 
     @Test func `columns get the types that a program names`() throws {

@@ -82,7 +82,7 @@ import Testing
         #expect(throws: CSVError.self) { try Self.read("a;b\n7.000;x\n", .named(["a": .integer])) }
     }
 
-    @Test(arguments: [(".5", "0.5"), ("-.25", "-0.25"), ("5.", "5.0"), ("+1.", "1.0")])
+    @Test(arguments: [(".5", "0.5"), ("-.25", "-0.25"), ("5.", "5.0"), ("-1.", "-1.0")])
     func `a zero may be missing beside the point`(text: String, value: String) throws {
         #expect(try Self.read("a,b\n\(text),x\n1.5,x\n", .inferred).first == .map(["a": value, "b": "x"]))
     }

@@ -15,9 +15,13 @@ public func fuzzCSV(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     if options & 4 != 0 { dialect.comment = UInt8(ascii: "#") }
     if options & 8 != 0 { dialect.allowsShortRows = true }
     if options & 16 != 0 { dialect.types = .inferred }
+    if options & 32 != 0 { dialect.quotes = false }
     // What a file shows of itself, each in a way of its own.
     _ = records(of: text, dialect, cut: text.count, isMessage: false)
-    if options & 16 != 0 { return 0 }
+    if options & 16 != 0 {
+        checkEvidence(text)
+        return 0
+    }
     let whole = records(of: text, dialect, cut: text.count, isMessage: true)
     precondition(
         whole == records(of: text, dialect, cut: cut, isMessage: true),
@@ -27,12 +31,23 @@ public func fuzzCSV(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
+/// Decodes the bytes as evidence from another process, and encodes the evidence of the bytes as one cell.
+private func checkEvidence(_ text: Bytes) {
+    if let decoded = TableEvidence(bytes: text.array) { _ = TableSchema(decoded, decimal: nil) }
+    var column = ColumnEvidence()
+    column.add(text, at: 0, of: "file")
+    var evidence = TableEvidence()
+    evidence.add(column, named: "cell", separator: CSVDialect.standardSeparator)
+    precondition(TableEvidence(bytes: evidence.bytes) == evidence, "evidence changes when it is encoded")
+}
+
 /// Checks that two parts have the records of the whole.
 private func checkParts(of text: Bytes, _ dialect: CSVDialect, _ whole: [[UInt8]]) {
     let edge = text.count / 2
     var syntax = CSVSyntax()
     syntax.escape = dialect.escape ?? 0
     syntax.comment = dialect.comment ?? 0
+    syntax.hasQuotes = dialect.quotes != false
     var scan = CSVRecordStarts(syntax)
     let start = edge > 0 ? scan.scan(text, at: 0, edge: Int64(edge)).map { Int($0) } ?? text.count : 0
     let parts =

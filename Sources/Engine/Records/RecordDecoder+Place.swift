@@ -1,4 +1,5 @@
 internal import ConnectorKit
+internal import JobPlan
 
 /// Fields that the place of records says: they have them where they don't have them themselves.
 struct PlaceFields: ~Copyable {
@@ -7,17 +8,38 @@ struct PlaceFields: ~Copyable {
     /// Name and value in turn.
     private(set) var pairs: [Value] = []
 
+    /// The names of all fields, including those without a value.
+    private(set) var names: [String] = []
+
+    /// Set if a value doesn't have the type that the program names for its field.
+    private(set) var failure: CSVError?
+
     /// Takes those of another place; what was asked for before is no longer valid.
-    mutating func set(_ fields: [SplitPlace.Field]) {
+    mutating func set(_ place: SplitPlace?, format: RecordFormat) {
         self.memory.reset()
         self.pairs.removeAll()
-        for field in fields {
+        self.names = place?.fieldNames ?? []
+        self.failure = nil
+        for field in place?.fields ?? [] {
             // A path is too short to fill the memory.
             guard let name = self.memory.makeText(.string, utf8: field.name),
                 let value = self.memory.makeText(.string, utf8: field.value)
             else { return }
-            self.pairs += [name, value]
+            self.pairs += [name, self.typed(value, of: field, format)]
         }
+    }
+
+    private mutating func typed(_ text: Value, of field: SplitPlace.Field, _ format: RecordFormat) -> Value {
+        guard case .csv(let dialect) = format, case .named(let types) = dialect.types, let type = types[field.name]
+        else {
+            return text
+        }
+        if let value = type.value(of: text.text, .plain) { return value }
+        if text.count > 0, !text.text.isMissingValue {
+            let advice = "rename the folder, or read the column as 'string"
+            self.failure = .cell(field.value, column: field.name, type: type, isInferred: false, advice: advice)
+        }
+        return .nil
     }
 
     func value(of name: String) -> Value? {

@@ -17,9 +17,8 @@ package enum CSVError: Error, Hashable, Sendable {
     case bareCarriageReturn(offset: Int64)
     /// The names of a resource that is read in parts don't fit into its beginning.
     case headerTooLong(limitBytes: Int)
-    /// A cell isn't of its column's type, which may be one that the beginning of the resource has shown; it would be with these
-    /// marks before its fraction.
-    case cell(String, column: String, type: CSVCellType, isInferred: Bool, decimalMarks: [UInt8])
+    /// A cell doesn't have the type of its column, which may have been inferred from earlier records.
+    case cell(String, column: String, type: CSVCellType, isInferred: Bool, advice: String)
     /// Types can't be inferred of messages, which come one by one.
     case inferredMessage
     case outOfMemory
@@ -32,13 +31,14 @@ extension CSVError: CustomStringConvertible {
             "text follows a closing quote at byte \(offset); "
                 + (isEscaped
                     ? "write :escape \"\\\\\" if quotes inside of fields have a backslash before them"
-                    : "double the quotes inside of fields, or write :escape \"\\\\\" if they have a backslash before them")
+                    : "double the quotes inside of fields, or \(Self.quoteAdvice)")
         case .unclosedQuote(let offset):
-            "the file ends inside of a quoted field of the record that begins at byte \(offset); close the quote"
+            "the file ends inside of a quoted field of the record that begins at byte \(offset); close the quote, or "
+                + Self.quoteAdvice
         case .fieldCount(let expected, let actual, let headerLine): Self.text(expected, actual, headerLine)
         case .recordTooLong(let offset, let limitBytes):
             "can't read the CSV record at byte \(offset): it is longer than \(limitBytes) bytes; "
-                + "look for a quote that isn't closed"
+                + "look for a quote that isn't closed, or \(Self.quoteAdvice)"
         case .missingColumn(let name, let names, let nearest, let separator): Self.text(name, names, nearest, separator)
         case .untypedColumn(let name, let names):
             "can't give the column '\(name)' its type: there is none in the header, which has \(Self.list(names)); "
@@ -48,21 +48,21 @@ extension CSVError: CustomStringConvertible {
                 + "newlines; make them all newlines, for instance with tr '\\r' '\\n'"
         case .headerTooLong(let limitBytes):
             "can't read the CSV header: it is longer than \(limitBytes) bytes; look for a quote that isn't closed"
-        case .cell(let text, let column, let type, let isInferred, let decimalMarks):
+        case .cell(let text, let column, let type, let isInferred, let advice):
             "'\(text)' in the column '\(column)' is no \(type.rawValue)"
-                + (isInferred ? ", which those at the beginning of the file are" : "")
-                + Self.advice(column, isInferred: isInferred, decimalMarks)
+                + (isInferred ? ", which is the type that was inferred from earlier records" : "") + "; \(advice)"
         case .inferredMessage:
-            "can't infer the types of messages, which come one by one; name them, as in :types {:price 'float}"
+            "can't infer the types of messages, which come one by one; name them, as in :types {:price 'float}, or without "
+                + "a header :types {:column2 'float}"
         case .outOfMemory: "the values of the record are larger than the memory limit; make the record smaller"
         }
     }
 
-    private static func advice(_ column: String, isInferred: Bool, _ decimalMarks: [UInt8]) -> String {
-        let marks = decimalMarks.map { ":decimal \"\(UnicodeScalar($0))\"" }
-        if !marks.isEmpty { return "; write \(marks.joined(separator: " or ")) if that stands before fractions" }
-        return isInferred
-            ? "; give the column its type with :types {:\(column) 'string}" : "; mend it, or read the column as 'string"
+    private static let quoteAdvice = "write :quote false if quotes are ordinary characters"
+
+    /// A separator as a program writes it.
+    static func literal(_ separator: UInt8) -> String {
+        separator == UInt8(ascii: "\t") ? "\"\\t\"" : "\"\(UnicodeScalar(separator))\""
     }
 
     private static func text(_ expected: Int, _ actual: Int, _ headerLine: Int?) -> String {
@@ -79,11 +79,10 @@ extension CSVError: CustomStringConvertible {
     private static func text(_ name: String, _ names: [String], _ nearest: String?, _ separator: UInt8?) -> String {
         var text = "there is no column '\(name)': the header has \(self.list(names))"
         if let separator {
-            let shown = separator == UInt8(ascii: "\t") ? "\\t" : String(UnicodeScalar(separator))
-            return "\(text); write :separator \"\(shown)\" if that separates them"
+            return "\(text); write :separator \(Self.literal(separator)) if that separates them"
         }
         if let nearest { text += "; did you mean '\(nearest)'?" }
-        return text + " If files may lack it, say what stands for it: (get row :\(name) nil)"
+        return text + " If files may lack it, say what stands for it: (get row \(CSVHeader.literal(name)) nil)"
     }
 
     /// More names than these are only counted.

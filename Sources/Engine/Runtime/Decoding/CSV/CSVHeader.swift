@@ -32,7 +32,7 @@ struct CSVHeader {
         let reserved = Set(written)
         var taken: Set<String> = []
         return written.enumerated().map { index, text in
-            let base = text.isEmpty ? "column\(index + 1)" : text
+            let base = text.isEmpty ? Self.positionalName(index) : text
             var name = base
             var number = 1
             while taken.contains(name) || name != text && reserved.contains(name) {
@@ -42,6 +42,16 @@ struct CSVHeader {
             taken.insert(name)
             return name
         }
+    }
+
+    static func positionalName(_ index: Int) -> String { "column\(index + 1)" }
+
+    /// A name as a program writes it: a keyword if it can be one, or else a string.
+    static func literal(_ name: String) -> String {
+        let isWord = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == "-") }
+        if isWord, name.first?.isLetter == true { return ":\(name)" }
+        let escapes: [Unicode.Scalar: String] = ["\"": "\\\"", "\\": "\\\\", "\n": "\\n", "\r": "\\r", "\t": "\\t"]
+        return "\"\(name.unicodeScalars.map { escapes[$0] ?? String($0) }.joined())\""
     }
 
     /// The names in a line as they are written.

@@ -19,9 +19,18 @@ package struct CSVLayout: Hashable, Sendable {
     /// In which line, counted from 1, the names may be, where the first line doesn't seem to have them.
     private(set) var likelyHeaderLine: Int?
 
+    /// A separator that fits the first records as well as the one that was guessed.
+    private(set) var otherSeparator: UInt8?
+
+    /// The position of the first record whose quoted field seems to have swallowed other records.
+    private(set) var swallowingRecord: Int?
+
+    private static let separators = Array(",;\t|".utf8)
+
     /// What a program says, for resources that are a message.
     init(_ dialect: CSVDialect) {
         self.syntax = CSVSyntax(dialect)
+        self.decideOnQuotes(dialect)
     }
 
     /// What a program says and the beginning of a resource shows.
@@ -39,12 +48,35 @@ package struct CSVLayout: Hashable, Sendable {
         var survey = self.survey(head, isWhole: isWhole)
         if dialect.separator == nil, !hasSeparatorLine {
             survey = self.findSeparator(in: head, survey, hasHeader: dialect.hasHeader, isWhole: isWhole)
+            self.findOtherSeparator(in: head, survey, isWhole: isWhole)
         }
         if dialect.escape == nil { self.findEscape(in: head, isWhole: isWhole) }
         if dialect.hasHeader, dialect.skippedLines == nil, !survey.records.isEmpty {
             self.findHeader(in: head, survey, names)
         }
         self.hasSpacedSeparators = self.findsSpaces(in: head, survey)
+        self.decideOnQuotes(dialect)
+        guard dialect.quotes == nil else { return }
+        let syntax = self.syntax
+        self.swallowingRecord =
+            survey.records.first { syntax.swallowsLines(head.slice($0.start, $0.end), fieldCount: $0.fieldCount) }?
+            .start
+    }
+
+    private mutating func decideOnQuotes(_ dialect: CSVDialect) {
+        let separator = self.syntax.separator
+        self.syntax.distrustsQuotes =
+            dialect.quotes == nil && (separator == UInt8(ascii: "\t") || separator == UInt8(ascii: "|"))
+    }
+
+    private mutating func findOtherSeparator(in head: Bytes, _ survey: CSVSurvey, isWhole: Bool) {
+        guard let first = survey.records.first.map({ head.slice($0.start, $0.end) }) else { return }
+        for separator in Self.separators where separator != self.syntax.separator && first.contains(separator) {
+            var other = self
+            other.syntax.separator = separator
+            let rival = other.survey(head, isWhole: isWhole)
+            if rival.columnCount != nil, !rival.hasFault { return self.otherSeparator = separator }
+        }
     }
 
     /// Whether people have typed a blank behind each separator; a column of such text alone is no reason.
@@ -53,11 +85,19 @@ package struct CSVLayout: Hashable, Sendable {
         guard self.syntax.separator != UInt8(ascii: " "), records.count > 1 else { return false }
         return records.allSatisfy { record in
             var separatorCount = 0
-            for index in record.start..<record.end - 1 where head[index] == self.syntax.separator {
+            var isQuoted = false
+            for index in record.start..<record.end - 1 {
+                if head[index] == CSVDialect.quote, self.syntax.hasQuotes {
+                    // A quote in the middle of an unquoted field is a character.
+                    let opens =
+                        index == record.start || [UInt8(ascii: " "), CSVDialect.quote].contains(head[index - 1])
+                    isQuoted = !isQuoted && opens
+                }
+                guard head[index] == self.syntax.separator, !isQuoted else { continue }
                 separatorCount += 1
-                guard head[index + 1] == UInt8(ascii: " ") else { return false }
+                let isLast = head[index + 1] == self.syntax.lineEnd || head[index + 1] == UInt8(ascii: "\r")
+                guard head[index + 1] == UInt8(ascii: " ") || isLast && record.start > self.start else { return false }
             }
-            // Those within quotes would have to be told from others.
             return separatorCount == record.fieldCount - 1
         }
     }
@@ -73,7 +113,7 @@ package struct CSVLayout: Hashable, Sendable {
         guard !head.contains(newline), head.contains(carriageReturn) else { return }
         var isQuoted = false
         for index in 0..<head.count - 1 {
-            if head[index] == CSVDialect.quote { isQuoted.toggle() }
+            if head[index] == CSVDialect.quote, self.syntax.hasQuotes { isQuoted.toggle() }
             if head[index] == carriageReturn, !isQuoted { return self.syntax.lineEnd = carriageReturn }
         }
     }
@@ -118,7 +158,7 @@ package struct CSVLayout: Hashable, Sendable {
             let count = commas.records[first].fieldCount
             best = (commas, CSVDialect.standardSeparator, count, commas.records.count - first)
         }
-        for separator in [UInt8(ascii: ";"), UInt8(ascii: "\t"), UInt8(ascii: "|")] {
+        for separator in Self.separators.dropFirst() {
             var other = self
             other.syntax.separator = separator
             let survey = other.survey(head, isWhole: isWhole)
@@ -182,7 +222,7 @@ package struct CSVLayout: Hashable, Sendable {
 }
 
 extension Bytes {
-    fileprivate func hasPrefix(_ prefix: [UInt8]) -> Bool {
+    func hasPrefix(_ prefix: [UInt8]) -> Bool {
         self.count >= prefix.count && prefix.indices.allSatisfy { self[$0] == prefix[$0] }
     }
 

@@ -144,33 +144,3 @@ enum CSVNumberStyle: Hashable {
         return nil
     }
 }
-
-/// What the numbers at the beginning of a table show of how all of them are written.
-struct CSVNumberEvidence: OptionSet {
-    let rawValue: UInt8
-
-    /// A number that can only be one if the point, or the comma, is before its fraction.
-    static let point = CSVNumberEvidence(rawValue: 1)
-    static let comma = CSVNumberEvidence(rawValue: 2)
-
-    init(rawValue: UInt8) { self.rawValue = rawValue }
-
-    init(_ text: Bytes) {
-        // Most cells are digits or words.
-        guard text.contains(UInt8(ascii: ".")) || text.contains(UInt8(ascii: ",")) else {
-            self = []
-            return
-        }
-        let (point, comma) = (CSVNumberStyle.point.float(of: text) != nil, CSVNumberStyle.comma.float(of: text) != nil)
-        self = point == comma ? [] : point ? .point : .comma
-    }
-
-    /// Nil where there is none, or some of both.
-    var style: CSVNumberStyle? {
-        switch self {
-        case .point: .point
-        case .comma: .comma
-        default: nil
-        }
-    }
-}

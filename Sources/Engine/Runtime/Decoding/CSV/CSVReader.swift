@@ -22,6 +22,11 @@ package struct CSVReader: ~Copyable {
     private var scan: CSVRecordScan
     private var fields = CSVFieldList()
     private var table: CSVTable
+    private var header = RepeatedHeader()
+    private var total = TotalLine()
+
+    /// Set before the first block of a resource.
+    var context = CSVContext()
 
     private var block: Bytes
     /// The next byte of the block.
@@ -45,10 +50,12 @@ package struct CSVReader: ~Copyable {
     /// - Parameters:
     ///   - dialect: How the fields are written.
     ///   - columns: The only ones that are wanted; nil for all. Without a header there are none to choose from.
+    ///   - placeNames: The fields that the path of the resource provides.
     ///   - recordLimitBytes: Longer records are an error.
     package init(
         dialect: CSVDialect,
         columns: [CSVColumn]? = nil,
+        placeNames: [String] = [],
         recordLimitBytes: Int = Self.recordLimitBytes
     ) {
         self.dialect = dialect
@@ -57,7 +64,7 @@ package struct CSVReader: ~Copyable {
         self.layout = CSVLayout(dialect)
         self.scanner = CSVScanner(self.layout.syntax)
         self.scan = CSVRecordScan(self.layout.syntax)
-        self.table = CSVTable(dialect, self.columns)
+        self.table = CSVTable(dialect, self.columns, placeNames: placeNames)
         let carry = ByteBuffer()
         self.block = carry.bytes
         self.record = carry.bytes
@@ -73,6 +80,8 @@ package struct CSVReader: ~Copyable {
         self.isCarryUsed = false
         self.isMessage = isMessage
         self.isBegun = false
+        self.header = RepeatedHeader()
+        self.total = TotalLine()
         self.block = self.carry.bytes
         self.record = self.block
         self.index = 0
@@ -92,13 +101,19 @@ package struct CSVReader: ~Copyable {
         self.block = block
         self.index = 0
         self.scan.beginBlock()
-        guard !self.isBegun else { return }
+        guard !self.isBegun else {
+            self.releaseCarry()
+            return self.total.examine(block, after: self.carry.bytes, isFirst: false, self.layout.syntax)
+        }
         self.isBegun = true
         if self.isMessage {
             guard self.dialect.types != .inferred else { throw .inferredMessage }
             self.layout = CSVLayout(self.dialect)
         } else {
             self.layout = CSVLayout(self.dialect, names: self.table.requiredNames, of: block)
+            self.context.reportSeparator(of: self.layout)
+            if let start = self.layout.swallowingRecord { self.context.reportSwallowedLines(at: Int64(start)) }
+            if !isHead { self.total.examine(block, after: self.carry.bytes, isFirst: true, self.layout.syntax) }
         }
         self.scanner.syntax = self.layout.syntax
         self.scanner.beginRecord()
@@ -106,7 +121,7 @@ package struct CSVReader: ~Copyable {
         self.index = self.layout.start
         // Where it can't be read, no record is.
         defer { if isHead { self.index = self.block.count } }
-        self.table.begin(self.layout, of: block, isMessage: self.isMessage)
+        self.table.begin(self.layout, of: block, isMessage: self.isMessage, self.context)
         if isHead, self.dialect.hasHeader { try self.readHeader() }
     }
 
@@ -137,11 +152,13 @@ package struct CSVReader: ~Copyable {
     /// The record that the resource ends with, if there is no line's end behind it.
     package mutating func finishResource() throws(CSVError) -> CSVStep {
         precondition(self.index == self.block.count, "a resource is finished when its last block is exhausted")
+        if let line = self.total.text { self.context.reportTotal(line) }
         self.releaseCarry()
         guard self.carry.count > 0 else { return .exhausted }
         self.scanner.finish(at: self.carry.count, into: &self.fields)
         self.record = self.carry.bytes
         self.isCarryUsed = true
+        self.checkQuotes()
         return try self.step()
     }
 
@@ -161,7 +178,16 @@ package struct CSVReader: ~Copyable {
             }
             self.fields.removeAll()
         }
-        return try self.findRareRecord()
+        guard try self.findRareRecord() else { return false }
+        self.checkQuotes()
+        return true
+    }
+
+    @inline(never)
+    private func checkQuotes() {
+        let syntax = self.layout.syntax
+        guard syntax.distrustsQuotes, syntax.swallowsLines(self.record, fieldCount: self.fields.count) else { return }
+        self.context.reportSwallowedLines(at: self.recordOffset)
     }
 
     private mutating func findRareRecord() throws(CSVError) -> Bool {
@@ -201,7 +227,11 @@ package struct CSVReader: ~Copyable {
         self.fields.endLast(at: self.record.count)
         // Where nothing but separators is left, all fields are empty: spreadsheets have such lines for rows that were deleted.
         let hasContent = self.record.count >= self.fields.count
-        if self.fields.count == self.table.fieldCount, self.scanner.fault == nil, hasContent { return .record }
+        if self.fields.count == self.table.fieldCount, self.scanner.fault == nil, hasContent,
+            !self.header.mayMatch(self.record)
+        {
+            return .record
+        }
         return try self.rareStep()
     }
 
@@ -209,6 +239,9 @@ package struct CSVReader: ~Copyable {
         defer { if !self.isCarryUsed { self.scanner.beginRecord() } }
         if self.record.count == 0 || self.scanner.isComment { return .exhausted }
         if self.dialect.hasHeader, self.fields.count > 1, self.record.count < self.fields.count { return .exhausted }
+        let match = self.header.match(self.record, self.layout.syntax)
+        if match != .other { self.context.report(match, at: self.recordOffset) }
+        if match == .repeated { return .exhausted }
         let found = CSVRecord(bytes: self.record, escape: self.layout.syntax.escape)
         if let fault = self.scanner.fault {
             let error = self.error(of: fault)
@@ -217,7 +250,8 @@ package struct CSVReader: ~Copyable {
             return .rejected
         }
         if self.dialect.hasHeader, !self.table.hasNames {
-            try self.table.readNames(found, self.fields, offset: self.recordOffset)
+            try self.table.readNames(found, self.fields, offset: self.recordOffset, self.context)
+            self.header = RepeatedHeader(self.record, self.fields)
             return .exhausted
         }
         switch self.table.judge(found, self.fields) {
@@ -250,6 +284,15 @@ package struct CSVReader: ~Copyable {
     package func value(ofColumn number: Int, in arena: inout Arena) throws(CSVError) -> Value {
         try self.table.value(ofColumn: number, of: self.found, self.fields, in: &arena)
     }
+
+    /// Adds the cells of the record to the evidence of their columns.
+    func addCells(to columns: inout [ColumnEvidence], of resource: String) {
+        columns.add(self.record, self.fields, at: self.recordOffset, of: resource)
+    }
+
+    func names(count: Int) -> [String] { self.table.names(count: count) }
+
+    var separator: UInt8 { self.layout.syntax.separator }
 
     private var found: CSVRecord {
         @inline(__always) get { CSVRecord(bytes: self.record, escape: self.layout.syntax.escape) }

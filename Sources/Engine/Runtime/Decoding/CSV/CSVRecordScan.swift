@@ -9,6 +9,8 @@ struct CSVRecordScan {
     private let lineEnd: UInt8
     private let comment: UInt8
     private let hasEscape: Bool
+    private let hasQuotes: Bool
+    private let distrustsQuotes: Bool
 
     /// Where the bytes begin that ``stops`` speaks of.
     private var window = 0
@@ -22,6 +24,8 @@ struct CSVRecordScan {
         self.lineEnd = syntax.lineEnd
         self.comment = syntax.comment
         self.hasEscape = syntax.escape != 0
+        self.hasQuotes = syntax.hasQuotes
+        self.distrustsQuotes = syntax.distrustsQuotes
     }
 
     /// The next block is another one.
@@ -48,7 +52,7 @@ struct CSVRecordScan {
             let byte = block[stop]
             if byte == CSVDialect.quote {
                 // A quote that may stand behind blanks only is rare; one behind anything else is a character.
-                guard stop == fieldStart else {
+                guard stop == fieldStart, self.hasQuotes else {
                     if block[fieldStart] == UInt8(ascii: " ") { return nil }
                     continue
                 }
@@ -102,6 +106,7 @@ struct CSVRecordScan {
             isEscaped = true
             end &+= 2
         }
+        if self.distrustsQuotes, self.spansLines(block, from: quote, to: end) { return nil }
         var behind = end &+ 1
         if block[behind] == UInt8(ascii: "\r"), block[behind &+ 1] == self.lineEnd { behind &+= 1 }
         let byte = block[behind]
@@ -115,6 +120,13 @@ struct CSVRecordScan {
             )
         )
         return behind
+    }
+
+    @inline(__always)
+    private func spansLines(_ block: Bytes, from quote: Int, to end: Int) -> Bool {
+        // Usually the closing quote is the next stop.
+        if self.stops != 0, self.window &+ self.stops.trailingZeroBitCount == end { return false }
+        return unsafe weir_find_byte(block.start + quote, self.lineEnd, end &- quote) < end &- quote
     }
 
     /// The first quote from `start` on, or the block's end.

@@ -58,7 +58,8 @@ package struct CSVRecordStarts {
                     self.isAtStart = true
                     let start = offset + Int64(index) + 1
                     if start >= edge { return start }
-                } else if self.last == self.syntax.lineEnd || self.last == self.syntax.separator {
+                } else if self.syntax.hasQuotes, self.last == self.syntax.lineEnd || self.last == self.syntax.separator
+                {
                     self.state = .quoted
                 } else {
                     self.last = CSVDialect.quote

@@ -69,7 +69,7 @@ struct CSVScanner {
                 self.state = self.isComment ? .comment : .fieldStart
                 continue
             case .fieldStart:
-                if byte == CSVDialect.quote {
+                if byte == CSVDialect.quote, self.syntax.hasQuotes {
                     self.isQuoted = true
                     self.fieldStart = position &+ index &+ 1
                     self.state = .quoted

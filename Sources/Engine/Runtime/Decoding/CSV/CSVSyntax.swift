@@ -13,12 +13,19 @@ package struct CSVSyntax: Hashable, Sendable {
     /// 0: none.
     package var comment: UInt8 = 0
 
+    /// Whether a quote can enclose a field.
+    package var hasQuotes = true
+
+    /// Whether every quoted field is checked for lines that look like records: files with tabs or bars often have no quoting.
+    var distrustsQuotes = false
+
     package init() {}
 
     /// What a program says, and what holds for all that it doesn't.
     init(_ dialect: CSVDialect) {
         self.separator = dialect.separator ?? CSVDialect.standardSeparator
         self.comment = dialect.comment ?? 0
+        self.hasQuotes = dialect.quotes != false
         if let escape = dialect.escape, escape != CSVDialect.quote { self.escape = escape }
     }
 }

@@ -9,10 +9,16 @@ struct CSVTable: ~Copyable {
     let requiredNames: [String]
     private var layout: CSVLayout
     private var header = CSVHeader()
-    private var types: CSVColumnTypes?
 
-    /// How the numbers of each column are written, where any are read.
-    private var numberStyles: [CSVNumberStyle] = []
+    /// Not an optional, because unwrapping one would copy it for each cell.
+    private var types: CSVColumnTypes
+    private var hasTypes = false
+
+    /// Fields that the path of the resource provides, so that its header may lack them.
+    private let placeNames: [String]
+
+    /// The first records, from the beginning of the resource until its names are known.
+    private var sample: CSVSample?
 
     /// The names' bytes: the keys of maps point at them until the next header is read.
     private var text = ByteBuffer()
@@ -24,11 +30,14 @@ struct CSVTable: ~Copyable {
     /// How many fields a record has; -1 where that must be looked at.
     private(set) var fieldCount = -1
 
-    init(_ dialect: CSVDialect, _ wanted: [CSVColumn]?) {
+    init(_ dialect: CSVDialect, _ wanted: [CSVColumn]?, placeNames: [String]) {
         self.dialect = dialect
         self.wanted = wanted
-        self.requiredNames = dialect.requiredNames + (wanted ?? []).filter(\.isRequired).map(\.name)
+        self.placeNames = placeNames
+        let required = dialect.requiredNames + (wanted ?? []).filter(\.isRequired).map(\.name)
+        self.requiredNames = required.filter { !placeNames.contains($0) }
         self.layout = CSVLayout(dialect)
+        self.types = CSVColumnTypes(dialect, names: [], wanted: nil, schema: nil, separator: 0)
     }
 
     var hasNames: Bool { !self.keys.isEmpty }
@@ -36,26 +45,53 @@ struct CSVTable: ~Copyable {
     /// Begins a resource with its first block.
     ///
     /// `isMessage`: Whether it is too small to show how it is written.
-    mutating func begin(_ layout: CSVLayout, of block: Bytes, isMessage: Bool) {
+    mutating func begin(_ layout: CSVLayout, of block: Bytes, isMessage: Bool, _ context: CSVContext) {
         self.layout = layout
         self.keys.removeAll()
         self.places.removeAll()
         self.header = CSVHeader()
         self.fieldCount = -1
-        self.types = nil
-        self.numberStyles = []
-        guard !isMessage, self.dialect.types != .text else { return }
-        let sample = CSVSample(block, of: layout, hasHeader: self.dialect.hasHeader)
-        self.numberStyles = sample.styles()
-        if let decimal = self.dialect.decimal {
-            self.numberStyles = self.numberStyles.map { _ in CSVNumberStyle(decimal: decimal) }
+        self.hasTypes = false
+        self.sample = nil
+        guard self.dialect.types != .text else { return }
+        let needsSample = self.dialect.types == .inferred ? context.schema == nil : self.dialect.decimal == nil
+        if needsSample, !isMessage {
+            self.sample = CSVSample(block, of: layout, hasHeader: self.dialect.hasHeader, resource: context.resource)
         }
-        if self.dialect.types == .inferred {
-            self.types = CSVColumnTypes(inferredFrom: sample, styles: self.numberStyles)
-        }
+        guard !self.dialect.hasHeader else { return }
+        var known = context.schema.map { Array($0.columns.keys) } ?? []
+        if case .named(let types) = self.dialect.types { known = Array(types.keys) }
+        let count = known.compactMap(CSVDialect.position).reduce(self.sample?.columnCount ?? 0) { max($0, $1 + 1) }
+        self.assignTypes(to: self.names(count: count), context)
     }
 
-    mutating func readNames(_ record: CSVRecord, _ fields: borrowing CSVFieldList, offset: Int64) throws(CSVError) {
+    /// The names of the header, or those of the first `count` positions if there is none.
+    func names(count: Int) -> [String] {
+        self.dialect.hasHeader ? self.header.names : (0..<count).map { CSVHeader.positionalName($0) }
+    }
+
+    private mutating func assignTypes(to names: [String], _ context: CSVContext) {
+        let separator = self.layout.syntax.separator
+        let evidence = self.sample.take()?.evidence(names: names, separator: separator)
+        let schema = evidence.map { TableSchema($0, decimal: self.dialect.decimal) } ?? context.schema
+        let types = CSVColumnTypes(
+            self.dialect,
+            names: names,
+            wanted: self.wanted,
+            schema: schema,
+            separator: separator
+        )
+        if let schema, let warnings = context.warnings { types.reportDoubts(of: schema, to: warnings) }
+        self.types = types
+        self.hasTypes = true
+    }
+
+    mutating func readNames(
+        _ record: CSVRecord,
+        _ fields: borrowing CSVFieldList,
+        offset: Int64,
+        _ context: CSVContext
+    ) throws(CSVError) {
         for index in 0..<fields.count where !fields[index].isQuoted {
             let name = Int(fields[index].start)..<Int(fields[index].end)
             for place in name where record.bytes[place] == UInt8(ascii: "\r") {
@@ -67,11 +103,11 @@ struct CSVTable: ~Copyable {
             throw header.missing(name, separator: self.layout.syntax.separator)
         }
         if case .named(let types) = self.dialect.types {
-            let other = self.dialect.decimal.map { CSVNumberStyle(decimal: $0) } ?? .plain
-            let missingCount = max(header.names.count - self.numberStyles.count, 0)
-            let styles = self.numberStyles + Array(repeating: other, count: missingCount)
-            self.types = try CSVColumnTypes(types, of: header, styles: styles)
+            for name in types.keys.sorted() where header.column(of: name) == nil && !self.placeNames.contains(name) {
+                throw .untypedColumn(name, names: header.names)
+            }
         }
+        if self.dialect.types != .text { self.assignTypes(to: header.names, context) }
         self.header = header
         self.places = (self.wanted ?? []).map { header.column(of: $0.name) ?? -1 }
         self.text.removeAll()
@@ -149,8 +185,8 @@ struct CSVTable: ~Copyable {
     ) throws(CSVError) -> Value {
         var text = try record.value(of: fields[index], in: &arena)
         if self.layout.hasSpacedSeparators, index > 0, !fields[index].isQuoted { text = text.withoutSpacesBefore }
-        guard let types = self.types else { return text }
-        return try types.value(text, column: index, of: self.header)
+        guard self.hasTypes else { return text }
+        return try self.types.value(text, column: index)
     }
 }
 

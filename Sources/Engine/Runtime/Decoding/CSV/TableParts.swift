@@ -9,9 +9,13 @@ package struct TableParts: Sendable {
     /// - Returns: Nil where the records are no CSV.
     init?(_ step: DecodeStep) {
         guard case .csv(let dialect) = step.format else { return nil }
-        self.dialect = dialect
         let fields = dialect.hasHeader ? step.fields ?? [] : []
-        self.required = dialect.requiredNames + fields.filter { !$0.isOptional }.map(\.name)
+        self.init(dialect, required: dialect.requiredNames + fields.filter { !$0.isOptional }.map(\.name))
+    }
+
+    init(_ dialect: CSVDialect, required: [String]) {
+        self.dialect = dialect
+        self.required = required
     }
 
     /// The same splits, those that are a whole resource without an end: what is in one may be longer than it, as it is where
@@ -40,10 +44,11 @@ package struct TableParts: Sendable {
     }
 
     /// `block`: The resource's first.
-    package func beginning(in block: SourceBlock) -> Beginning {
+    package func beginning(in block: SourceBlock, place: SplitPlace? = nil) -> Beginning {
         let start = unsafe UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
         let bytes = unsafe Bytes(start: start, count: block.count)
-        let layout = CSVLayout(self.dialect, names: self.required, of: bytes)
+        let placeNames = place?.fieldNames ?? []
+        let layout = CSVLayout(self.dialect, names: self.required.filter { !placeNames.contains($0) }, of: bytes)
         guard self.dialect.hasHeader else {
             return Beginning(syntax: layout.syntax, firstRecord: Int64(layout.start))
         }

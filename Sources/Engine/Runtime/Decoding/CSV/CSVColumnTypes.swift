@@ -1,0 +1,170 @@
+internal import JobPlan
+
+/// The types of a resource's columns, by position, and how their numbers are written.
+struct CSVColumnTypes {
+    private let types: [CSVCellType]
+    private let styles: [CSVNumberStyle]
+    private let names: [String]
+    private let separator: UInt8
+    private let isInferred: Bool
+
+    /// The columns that the program reads, or nil for all.
+    private let wanted: [CSVColumn]?
+
+    /// A suggested `:types` map lists at most this many columns.
+    private static let suggestionLimit = 100
+
+    /// Gives each column the type that the program names, or else the one in `schema`, which also has the number styles.
+    init(_ dialect: CSVDialect, names: [String], wanted: [CSVColumn]?, schema: TableSchema?, separator: UInt8) {
+        if case .named(let named) = dialect.types {
+            var types = names.map { _ in CSVCellType.string }
+            for (name, type) in named.sorted(by: { $0.key < $1.key }) {
+                if let column = names.firstIndex(of: CSVHeader.trimmed(name)) { types[column] = type }
+            }
+            self.types = types
+        } else {
+            self.types = names.map { schema?.type(of: $0) ?? .string }
+        }
+        let given = dialect.decimal.map { CSVNumberStyle(decimal: $0) }
+        self.styles = names.map { given ?? schema?.style(of: $0, separator: separator) ?? .plain }
+        self.names = names
+        self.separator = separator
+        self.isInferred = dialect.types == .inferred
+        self.wanted = wanted
+    }
+
+    /// The value of a cell, which is nil if it is empty and its column is not text.
+    @inline(__always)
+    func value(_ text: Value, column: Int) throws(CSVError) -> Value {
+        guard column < self.types.count, self.types[column] != .string else { return text }
+        let cell = text.text.trimmed
+        guard cell.count > 0 else { return .nil }
+        let type = self.types[column]
+        guard self.isInferred else {
+            if let value = type.value(of: cell, self.styles[column]) { return value }
+            return try self.rareValue(cell, column: column)
+        }
+        if cell.count <= CellClass.exactDigitLimit, !cell.hasCodePrefix {
+            let style = self.styles[column]
+            if let value = type == .integer ? style.integer(of: cell) : type.value(of: cell, style) { return value }
+        }
+        return try self.rareValue(cell, column: column)
+    }
+
+    private func rareValue(_ cell: Bytes, column: Int) throws(CSVError) -> Value {
+        if cell.isMissingValue { return .nil }
+        let type = self.types[column]
+        let cellClass = CellClass(cell) ?? CellClass(.text)
+        if self.isInferred, type != .boolean, let value = self.number(cell, cellClass, column: column) { return value }
+        var advice = ""
+        let marks = [UInt8(ascii: "."), UInt8(ascii: ",")].filter { mark in
+            let style = CSVNumberStyle(decimal: mark)
+            guard self.isInferred else { return type.value(of: cell, style) != nil }
+            return type != .boolean && cellClass.loss == .nothing && cellClass.form != .largeInteger
+                && style.float(of: cell) != nil
+        }
+        if !marks.isEmpty {
+            let options = marks.map { ":decimal \"\(UnicodeScalar($0))\"" }.joined(separator: " or ")
+            advice = "write \(options) to name the decimal separator"
+        } else if type == .integer, !self.isInferred, self.styles[column].float(of: cell) != nil {
+            advice = "write \(self.suggestion(column, as: .float))"
+        } else if type != .boolean, cellClass.loss != .nothing || cellClass.form == .largeInteger {
+            advice = "write \(self.suggestion(column, as: .string)) to keep all of its characters"
+        } else {
+            advice =
+                "write :on-error 'skip to leave out such records, or \(self.suggestion(column, as: .string)) to read text"
+        }
+        throw .cell(
+            String(cell.string.prefix(80)),
+            column: self.names[column],
+            type: type,
+            isInferred: self.isInferred,
+            advice: advice
+        )
+    }
+
+    /// Reads a long number, or a fraction that follows integers in input that could not be read ahead.
+    private func number(_ cell: Bytes, _ cellClass: CellClass, column: Int) -> Value? {
+        guard cellClass.loss == .nothing else { return nil }
+        var style = self.styles[column]
+        if style == .plain, self.types[column] == .integer, self.separator == UInt8(ascii: ";") {
+            // Such files often have decimal commas, so only a cell that shows its own style is safe.
+            guard !cellClass.hasAmbiguousPoint else { return nil }
+            style = cellClass.requiredStyle ?? style
+        }
+        switch (cellClass.type(in: style), self.types[column]) {
+        case (.integer, .integer): return style.integer(of: cell)
+        case (.integer, _) where cellClass.form == .largeInteger: return nil
+        case (.integer, _), (.float, _): return style.float(of: cell)
+        default: return nil
+        }
+    }
+
+    // MARK: Warnings
+
+    /// Warns about the columns that the program reads and whose types are in doubt.
+    func reportDoubts(of schema: TableSchema, to warnings: DataWarnings) {
+        for (index, name) in self.names.enumerated() {
+            guard let column = schema.columns[name], self.isWanted(name) else { continue }
+            if self.types[index] == .float, let cell = column.assumedFraction {
+                let text =
+                    "in the column '\(name)', \(cell) is read as a fraction, but its point might separate thousands; "
+                    + "write :decimal \",\" if it does, or :decimal \".\" if it is the decimal separator"
+                warnings.report(text, about: "decimal \(name)")
+            } else if self.isInferred, let doubt = column.doubt {
+                let text = "the column '\(name)' is read as text, because \(self.text(of: doubt, column: index))"
+                warnings.report(text, about: "type \(name)")
+            }
+        }
+    }
+
+    private func text(of doubt: TableSchema.Doubt, column: Int) -> String {
+        let asText = self.suggestion(column, as: .string)
+        switch doubt {
+        case .unknownSeparator(let cell):
+            return "\(cell) is a number only if the decimal separator is known; write :decimal \".\" or :decimal \",\""
+        case .bothSeparators(let point, let comma):
+            return "it has both \(point) and \(comma); write its numbers in one way, or write \(asText) to read text"
+        case .outliers(let first, let loss, let count, let total, let type):
+            let share = "this concerns \(count) of its \(total) cells"
+            let asNumbers = self.suggestion(column, as: type)
+            switch loss {
+            case .nothing:
+                return "\(first) is not a number; \(share); write \(asNumbers) and :on-error 'skip to read numbers and "
+                    + "leave out the other records, or \(asText) to read text"
+            case .prefix:
+                return "\(first) has a leading zero or plus sign; \(share); write \(asText) to read text, or "
+                    + "\(asNumbers) to read numbers"
+            case .digits:
+                return "\(first) has more digits than a number holds; \(share); write \(asText) to read text, or "
+                    + "\(self.suggestion(column, as: .float)) to round it"
+            }
+        }
+    }
+
+    private func isWanted(_ name: String) -> Bool {
+        self.wanted?.contains { CSVHeader.trimmed($0.name) == name } ?? true
+    }
+
+    /// The option that changes the type of one column and keeps the types of the others.
+    private func suggestion(_ column: Int, as type: CSVCellType) -> String {
+        let others = self.names.indices.lazy.filter { index in
+            index != column && self.types[index] != .string && self.isWanted(self.names[index])
+        }
+        let entries = [(column, type)] + others.prefix(Self.suggestionLimit).map { ($0, self.types[$0]) }
+        let text = entries.map { "\(CSVHeader.literal(self.names[$0.0])) '\($0.1.rawValue)" }.joined(separator: " ")
+        return ":types {\(text)}"
+    }
+}
+
+extension CSVCellType {
+    /// The value of a cell of a column for which the program names this type.
+    func value(of text: Bytes, _ style: CSVNumberStyle) -> Value? {
+        switch self {
+        case .string: Value(.string, text: text)
+        case .integer: style.integer(of: text) ?? style.wholeNumber(of: text)
+        case .float: style.float(of: text)
+        case .boolean: text.booleanWord.map { Value($0) }
+        }
+    }
+}

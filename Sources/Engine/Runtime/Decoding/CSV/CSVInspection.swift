@@ -1,0 +1,92 @@
+package import ConnectorKit
+package import JobPlan
+package import WireFormat
+
+/// How the files of a source with `:types 'infer` are read ahead, to collect the evidence for their types.
+package struct CSVInspection: Hashable, Sendable {
+    /// Has no types, and requires the same columns as the job, so that both find the same header.
+    private var dialect: CSVDialect
+
+    /// Returns nil unless the step infers types.
+    package init?(_ step: DecodeStep) {
+        guard case .csv(var dialect) = step.format, dialect.types == .inferred else { return nil }
+        dialect.types = .text
+        if dialect.hasHeader { dialect.requiredNames += (step.fields ?? []).filter { !$0.isOptional }.map(\.name) }
+        self.dialect = dialect
+    }
+
+    package var parts: TableParts { TableParts(self.dialect, required: self.dialect.requiredNames) }
+
+    package func schema(of evidence: TableEvidence) -> TableSchema {
+        TableSchema(evidence, decimal: self.dialect.decimal)
+    }
+
+    package func write(to writer: inout MessageWriter) {
+        let dialect = self.dialect
+        for flag in [dialect.hasHeader, dialect.allowsShortRows, dialect.quotes != false] { writer.write(flag) }
+        for byte in [dialect.separator, dialect.escape, dialect.comment] {
+            writer.write(byte) { byte, writer in writer.write(byte) }
+        }
+        writer.write(dialect.skippedLines) { count, writer in writer.write(UInt16(count)) }
+        writer.write(dialect.requiredNames) { name, writer in writer.write(name) }
+    }
+
+    package init(from reader: inout MessageReader) throws(MessageError) {
+        let byte = { (reader: inout MessageReader) throws(MessageError) in try reader.read(UInt8.self) }
+        var dialect = CSVDialect(hasHeader: try reader.readFlag())
+        dialect.allowsShortRows = try reader.readFlag()
+        dialect.quotes = try reader.readFlag()
+        dialect.separator = try reader.readOptional(byte)
+        dialect.escape = try reader.readOptional(byte)
+        dialect.comment = try reader.readOptional(byte)
+        dialect.skippedLines = try reader.readOptional { reader throws(MessageError) in
+            Int(try reader.read(UInt16.self))
+        }
+        dialect.requiredNames = try reader.readArray { reader throws(MessageError) in try reader.readText() }
+        self.dialect = dialect
+    }
+
+    /// Collects the evidence of one split from its blocks.
+    ///
+    /// Records and files that can't be read are left out: the job reports them when it reads them.
+    package struct Collector: ~Copyable {
+        private var reader: CSVReader
+        private var columns: [ColumnEvidence] = []
+        private var hasFailed = false
+        private let split: Split
+
+        package init(_ inspection: CSVInspection, split: Split, place: SplitPlace?) {
+            self.split = split
+            self.reader = CSVReader(dialect: inspection.dialect, placeNames: place?.fieldNames ?? [])
+            self.reader.beginResource()
+        }
+
+        /// Adds the records of the next block, and returns false if the rest of the split can't be read.
+        package mutating func add(_ block: SourceBlock) -> Bool {
+            let start = unsafe UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
+            let bytes = unsafe Bytes(start: start, count: block.count)
+            do throws(CSVError) {
+                try self.reader.begin(bytes, at: block.position, isHead: self.split.start > 0 && block.position == 0)
+                while self.take(try self.reader.next()) {}
+            } catch {
+                self.hasFailed = true
+            }
+            return !self.hasFailed
+        }
+
+        /// Returns the evidence; `isAtEnd` says whether the last block of the split was added.
+        package mutating func finish(isAtEnd: Bool) -> TableEvidence {
+            if isAtEnd, !self.hasFailed, let step = try? self.reader.finishResource() { _ = self.take(step) }
+            var evidence = TableEvidence()
+            for (column, name) in zip(self.columns, self.reader.names(count: self.columns.count)) {
+                evidence.add(column, named: name, separator: self.reader.separator)
+            }
+            return evidence
+        }
+
+        private mutating func take(_ step: CSVStep) -> Bool {
+            if step == .record { self.reader.addCells(to: &self.columns, of: self.split.resource) }
+            return step != .exhausted
+        }
+    }
+}

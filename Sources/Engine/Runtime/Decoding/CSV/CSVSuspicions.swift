@@ -1,0 +1,162 @@
+internal import CKernels
+internal import JobPlan
+
+/// Recognises a header that occurs again, as it does in the output of `cat *.csv`.
+struct RepeatedHeader {
+    enum Match {
+        case other
+        /// The record is a header and not data.
+        case repeated
+        /// The record has the names of the header, but in another order or as its only field, so it may be data.
+        case similar
+    }
+
+    private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+
+    private var bytes: [UInt8] = []
+
+    /// Far from the length of any record as long as there is no header.
+    private var length = Int.min / 2
+
+    /// One bit for each pair of ASCII characters that a name may begin with.
+    private var firstBytes: UInt64 = 0
+    private var byteSum = 0
+    private var fieldCount = 0
+
+    /// Whether a name is a number, as pandas writes them by default: a record of data can then equal the header.
+    private var hasNumericName = false
+
+    init() {}
+
+    init(_ header: Bytes, _ fields: borrowing CSVFieldList) {
+        self.bytes = header.array
+        self.length = header.count
+        self.byteSum = Self.sum(of: header)
+        self.fieldCount = fields.count
+        self.firstBytes = Self.bit(of: header[0]) | Self.bit(of: Self.byteOrderMark[0])
+        for index in 0..<fields.count where fields[index].start < fields[index].end {
+            let name = header.slice(Int(fields[index].start), Int(fields[index].end))
+            self.firstBytes |= Self.bit(of: name[0])
+            if CellClass(name)?.isNumeric == true { self.hasNumericName = true }
+        }
+    }
+
+    /// A test that is cheap enough for every record, which must not be empty.
+    @inline(__always)
+    func mayMatch(_ record: Bytes) -> Bool {
+        UInt(bitPattern: record.count &- self.length) <= 3 && self.firstBytes & Self.bit(of: record[0]) != 0
+    }
+
+    @inline(never)
+    func match(_ record: Bytes, _ syntax: CSVSyntax) -> Match {
+        let hasMark = record.count == self.length + 3 && record.hasPrefix(Self.byteOrderMark)
+        let line = hasMark ? record.slice(3, record.count) : record
+        guard line.count == self.length, hasMark || !self.hasNumericName, Self.sum(of: line) == self.byteSum else {
+            return .other
+        }
+        if line.hasPrefix(self.bytes) { return hasMark || self.fieldCount > 1 ? .repeated : .similar }
+        let names = unsafe line.buffer.split(separator: syntax.separator).map { unsafe Array($0) }
+        return Set(names) == Set(self.bytes.split(separator: syntax.separator).map { Array($0) }) ? .similar : .other
+    }
+
+    @inline(__always)
+    private static func bit(of byte: UInt8) -> UInt64 { 1 &<< UInt64(byte &>> 1 & 63) }
+
+    private static func sum(of bytes: Bytes) -> Int { unsafe bytes.buffer.reduce(0) { $0 &+ Int($1) } }
+}
+
+extension CSVSyntax {
+    /// Whether a record has several lines that would each be a complete record if quotes were ordinary characters.
+    func swallowsLines(_ record: Bytes, fieldCount: Int) -> Bool {
+        let text = record.withoutLineEnd(self.lineEnd)
+        guard fieldCount > 1, unsafe weir_find_byte(text.start, self.lineEnd, text.count) < text.count else {
+            return false
+        }
+        var separatorCount = 0
+        for index in 0..<text.count {
+            if text[index] == self.separator { separatorCount += 1 }
+            guard text[index] == self.lineEnd else { continue }
+            guard separatorCount == fieldCount - 1 else { return false }
+            separatorCount = 0
+        }
+        return separatorCount == fieldCount - 1
+    }
+}
+
+/// Recognises the line of totals that ends many spreadsheet exports.
+struct TotalLine {
+    /// The last line so far, if it looks like a total.
+    private(set) var text: String?
+
+    /// Longer lines are not examined.
+    private static let byteLimit = 4_096
+
+    private static let labels: Set<String> = [
+        "total", "totals", "grand total", "sum", "summe", "gesamt", "gesamtsumme", "gesamtergebnis", "insgesamt",
+        "total général", "total general", "totale", "totaal", "totalt", "suma", "razem", "итого", "合計", "合计", "总计",
+    ]
+
+    /// Examines the last line of a block; `carried` is the beginning of a line that the previous block ended in.
+    mutating func examine(_ block: Bytes, after carried: Bytes, isFirst: Bool, _ syntax: CSVSyntax) {
+        let lowest = max(block.count - Self.byteLimit, 0)
+        var end = block.count
+        while end > lowest, block[end - 1] <= UInt8(ascii: " ") || block[end - 1] == syntax.separator { end -= 1 }
+        guard end > 0 else { return }
+        var start = end
+        while start > lowest, block[start - 1] != syntax.lineEnd { start -= 1 }
+        self.text = nil
+        guard start > lowest || start == 0 && !isFirst && carried.count <= Self.byteLimit else { return }
+        let line = (start == 0 ? carried.array : []) + block.slice(start, end).array
+        let ignored = { (byte: UInt8) in byte == CSVDialect.quote || byte == UInt8(ascii: " ") }
+        let cell = line.drop { ignored($0) || $0 == syntax.separator }
+            .prefix { $0 != syntax.separator && $0 != CSVDialect.quote && $0 != UInt8(ascii: ":") }
+        guard Self.labels.contains(CSVHeader.trimmed(String(decoding: cell, as: UTF8.self)).lowercased()),
+            line.contains(where: { $0 &- UInt8(ascii: "0") < 10 })
+        else { return }
+        self.text = String(decoding: line.prefix(CellExample.byteLimit), as: UTF8.self)
+    }
+}
+
+/// The resource that a reader reads, what is known about its source, and where warnings go.
+package struct CSVContext {
+    var resource = ""
+
+    /// The types of all files of the source, or nil if the beginning of the resource has to show them.
+    var schema: TableSchema?
+    var warnings: DataWarnings?
+
+    package init() {}
+
+    func reportSeparator(of layout: CSVLayout) {
+        guard let other = layout.otherSeparator else { return }
+        let (used, rival) = (CSVError.literal(layout.syntax.separator), CSVError.literal(other))
+        let text =
+            "'\(self.resource)' is split at \(used), but \(rival) also gives its lines the same number of fields; "
+            + "write :separator \(rival) or :separator \(used) to name the separator"
+        self.warnings?.report(text, about: "separator")
+    }
+
+    func reportSwallowedLines(at offset: Int64) {
+        self.warnings?.report(.swallowedLines) {
+            "the record at byte \(offset) of '\(self.resource)' has a quoted field that spans lines which look like "
+                + "records; write :quote false if quotes are ordinary characters, or :quote true if they enclose fields"
+        }
+    }
+
+    func report(_ match: RepeatedHeader.Match, at offset: Int64) {
+        self.warnings?.report(match == .repeated ? .repeatedHeader : .reorderedHeader) {
+            let place = "at byte \(offset) of '\(self.resource)'"
+            return match == .repeated
+                ? "the header is repeated \(place), as in concatenated files; such lines are skipped"
+                : "the record \(place) consists of the column names; if it is the header of another file, read the "
+                    + "files separately, because the first header names the columns of all records"
+        }
+    }
+
+    func reportTotal(_ line: String) {
+        let text =
+            "the last line of '\(self.resource)', '\(line)', looks like a total and is read as a record; remove it from "
+            + "the file, or filter it out in the program"
+        self.warnings?.report(text, about: "total")
+    }
+}

@@ -1,0 +1,203 @@
+internal import JobPlan
+
+/// What the text of one cell says about the type of its column.
+package struct CellClass: Hashable, Sendable {
+    /// How the cell is written.
+    enum Form: UInt8, CaseIterable {
+        case text
+        case boolean
+        /// `1250`
+        case integer
+        /// An integer beyond 2⁵³, which a float would round.
+        case largeInteger
+        /// `1e5`
+        case exponent
+        /// `1.5` or `1,234.5`
+        case pointFraction
+        /// `1,234,567`
+        case pointInteger
+        /// `1,5` or `1.234,5`
+        case commaFraction
+        /// `1.234.567`
+        case commaInteger
+        /// `1 234` or `1'234`
+        case spacedInteger
+        /// `1.234`, which is either a fraction or a thousand.
+        case ambiguousPoint
+        /// `1.250`, which is ambiguous too, and has a zero that a program would omit from a fraction.
+        case ambiguousPaddedPoint
+        /// `1,234`
+        case ambiguousComma
+    }
+
+    /// What would be lost if the cell were read as a number.
+    enum Loss: UInt8, CaseIterable {
+        case nothing
+        /// A leading zero or plus sign, as in postal codes and telephone numbers.
+        case prefix
+        case digits
+    }
+
+    let form: Form
+    let loss: Loss
+
+    init(_ form: Form, _ loss: Loss = .nothing) {
+        self.form = form
+        self.loss = loss
+    }
+
+    /// Classifies a cell without surrounding blanks, or returns nil if it stands for a missing value.
+    package init?(_ text: Bytes) {
+        guard text.count > 0 else { return nil }
+        let start = text[0] == UInt8(ascii: "-") || text[0] == UInt8(ascii: "+") ? 1 : 0
+        guard start < text.count, Self.beginsNumber(text[start]) else {
+            if text.isMissingValue { return nil }
+            self.init(text.booleanWord == nil ? .text : .boolean)
+            return
+        }
+        let form = Self.simpleForm(of: text, from: start) ?? Self.markedForm(of: text)
+        self.init(form, form == .text ? .nothing : Self.loss(of: text, form))
+    }
+
+    /// Whether the cell is a number in at least one style.
+    var isNumeric: Bool { self.form != .text && self.form != .boolean }
+
+    /// The type of the cell if numbers are written in `style`, regardless of its loss.
+    func type(in style: CSVNumberStyle) -> CSVCellType {
+        switch (self.form, style) {
+        case (.boolean, _): .boolean
+        case (.integer, _), (.largeInteger, _), (.pointInteger, .point), (.commaInteger, .comma): .integer
+        case (.spacedInteger, .point), (.spacedInteger, .comma), (.spacedInteger, .unclear): .integer
+        case (.ambiguousPoint, .comma), (.ambiguousPaddedPoint, .comma), (.ambiguousComma, .point): .integer
+        case (.exponent, _), (.commaFraction, .comma), (.ambiguousComma, .comma): .float
+        case (.pointFraction, .plain), (.ambiguousPoint, .plain), (.ambiguousPaddedPoint, .plain): .float
+        case (.pointFraction, .point), (.ambiguousPoint, .point), (.ambiguousPaddedPoint, .point): .float
+        default: .string
+        }
+    }
+
+    /// The only style in which the cell is a number, if there is exactly one.
+    var requiredStyle: CSVNumberStyle? {
+        switch self.form {
+        case .pointFraction, .pointInteger: .point
+        case .commaFraction, .commaInteger: .comma
+        default: nil
+        }
+    }
+
+    var hasAmbiguousPoint: Bool { self.form == .ambiguousPoint || self.form == .ambiguousPaddedPoint }
+
+    // MARK: Forms
+
+    private static func beginsNumber(_ byte: UInt8) -> Bool {
+        byte &- UInt8(ascii: "0") < 10 || byte == UInt8(ascii: ".") || byte == UInt8(ascii: ",")
+    }
+
+    /// Recognises digits with at most one point between them, which most numbers are.
+    private static func simpleForm(of text: Bytes, from start: Int) -> Form? {
+        let point = Self.endOfDigits(in: text, from: start)
+        guard point < text.count else {
+            guard point - start > Self.exactDigitLimit else { return .integer }
+            return NumberText.integer(of: text).map { $0.magnitude <= 1 << 53 } == true ? .integer : .largeInteger
+        }
+        guard point > start, text[point] == UInt8(ascii: "."), point + 1 < text.count,
+            Self.endOfDigits(in: text, from: point + 1) == text.count
+        else { return nil }
+        guard text.count - point == 4, point - start <= 3, text[start] != UInt8(ascii: "0") else {
+            return .pointFraction
+        }
+        return text[text.count - 1] == UInt8(ascii: "0") ? .ambiguousPaddedPoint : .ambiguousPoint
+    }
+
+    private static func endOfDigits(in text: Bytes, from start: Int) -> Int {
+        var index = start
+        while index < text.count, text[index] &- UInt8(ascii: "0") < 10 { index &+= 1 }
+        return index
+    }
+
+    private static func markedForm(of text: Bytes) -> Form {
+        switch (CSVNumberStyle.point.float(of: text) != nil, CSVNumberStyle.comma.float(of: text) != nil) {
+        case (false, false): return .text
+        case (true, false): return CSVNumberStyle.point.integer(of: text) == nil ? .pointFraction : .pointInteger
+        case (false, true): return CSVNumberStyle.comma.integer(of: text) == nil ? .commaFraction : .commaInteger
+        case (true, true):
+            let isWhole = CSVNumberStyle.point.integer(of: text) != nil
+            if text.contains(UInt8(ascii: ",")) { return isWhole ? .ambiguousComma : .commaFraction }
+            // A number with an exponent has no thousands separators.
+            if text.contains(UInt8(ascii: ".")) { return .pointFraction }
+            if isWhole { return .spacedInteger }
+            return NumberText.float(of: text) == nil ? .text : .exponent
+        }
+    }
+
+    // MARK: Losses
+
+    /// A float holds every number with this many significant digits.
+    static let exactDigitLimit = 15
+
+    /// Programs print floats with up to this many digits; NumPy prints two more before an exponent.
+    private static let printedDigitLimit = 17
+
+    /// With more digits than this before the separator, a float can't keep the last digits of a fraction apart.
+    private static let wholeDigitLimit = 13
+
+    private static func loss(of text: Bytes, _ form: Form) -> Loss {
+        if text.hasCodePrefix { return .prefix }
+        guard text.count > Self.exactDigitLimit else { return .nothing }
+        switch form {
+        case .integer, .largeInteger:
+            let digitCount = text.count - (text[0] == UInt8(ascii: "-") ? 1 : 0)
+            return digitCount > LongInteger.summandDigitLimit ? .digits : .nothing
+        default: return Self.fitsFloat(text, form) ? .nothing : .digits
+        }
+    }
+
+    private static func fitsFloat(_ text: Bytes, _ form: Form) -> Bool {
+        let separator = UInt8(ascii: form == .commaFraction || form == .commaInteger ? "," : ".")
+        var (digitCount, significantCount, wholeCount) = (0, 0, 0)
+        var isFraction = false
+        for index in 0..<text.count {
+            let byte = text[index]
+            if byte | 0x20 == UInt8(ascii: "e") { return significantCount <= Self.printedDigitLimit + 2 }
+            if byte == separator { isFraction = true }
+            guard byte &- UInt8(ascii: "0") < 10, digitCount > 0 || byte != UInt8(ascii: "0") else { continue }
+            digitCount += 1
+            if !isFraction { wholeCount += 1 }
+            if byte != UInt8(ascii: "0") || !isFraction { significantCount = digitCount }
+        }
+        return significantCount <= (wholeCount > Self.wholeDigitLimit ? Self.exactDigitLimit : Self.printedDigitLimit)
+    }
+}
+
+extension Bytes {
+    /// What databases, R and Python write for a missing number.
+    private static let missingWords = ["null", "\\n", "na", "n/a", "#n/a", "nan", "none", "nil"].map { Self.packed($0) }
+    private static let (trueWord, falseWord) = (Self.packed("true"), Self.packed("false"))
+
+    var isMissingValue: Bool { self.count <= 4 && Self.missingWords.contains(self.packedLowercase) }
+
+    var booleanWord: Bool? {
+        guard self.count <= 5 else { return nil }
+        let word = self.packedLowercase
+        return word == Self.trueWord ? true : word == Self.falseWord ? false : nil
+    }
+
+    /// Whether a cell that is not empty begins with a plus sign, or with a zero before another digit.
+    var hasCodePrefix: Bool {
+        if self[0] == UInt8(ascii: "+") { return true }
+        let first = self[0] == UInt8(ascii: "-") ? 1 : 0
+        return first + 1 < self.count && self[first] == UInt8(ascii: "0") && self[first + 1] &- UInt8(ascii: "0") < 10
+    }
+
+    /// A word of at most seven bytes as an integer, so that comparing it allocates nothing.
+    private var packedLowercase: UInt64 {
+        var word: UInt64 = 1
+        for index in 0..<self.count {
+            let byte = self[index]
+            word = word << 8 | UInt64(byte &- UInt8(ascii: "A") < 26 ? byte | 0x20 : byte)
+        }
+        return word
+    }
+
+    private static func packed(_ word: String) -> UInt64 { word.utf8.reduce(1) { $0 << 8 | UInt64($1) } }
+}

@@ -1,0 +1,132 @@
+package import JobPlan
+
+/// The type of each column of a source, as its evidence determines it.
+///
+/// A column is an integer, float or boolean column if all of its cells can be read as that type without loss. Every other
+/// column is text.
+package final class TableSchema: Sendable {
+    struct Column: Hashable, Sendable {
+        var type = CSVCellType.string
+
+        /// How numbers are written, by the field separator of the file.
+        var styles: [UInt8: CSVNumberStyle] = [:]
+
+        /// A cell such as `1.250` that is read as a fraction, although nothing shows that it is one.
+        var assumedFraction: CellExample?
+
+        /// Why the column is text, if its author probably meant numbers.
+        var doubt: Doubt?
+    }
+
+    enum Doubt: Hashable, Sendable {
+        /// A minority of the cells are not numbers; `type` is that of the others.
+        case outliers(first: CellExample, loss: CellClass.Loss, count: Int64, total: Int64, type: CSVCellType)
+        /// The cell is a number only if the decimal separator is known.
+        case unknownSeparator(CellExample)
+        case bothSeparators(point: CellExample, comma: CellExample)
+    }
+
+    /// A class of cells, with the type that they have in the style of their files.
+    private struct Reading {
+        let entry: ColumnEvidence.Entry
+        let type: CSVCellType
+
+        var isNumber: Bool { self.type == .integer || self.type == .float }
+    }
+
+    let columns: [String: Column]
+
+    /// The styles that the columns show, by the field separator of their files.
+    private let tableStyles: [UInt8: Set<CSVNumberStyle>]
+
+    /// Derives the types; `decimal` is the decimal separator if the program names one.
+    package init(_ evidence: TableEvidence, decimal: UInt8?) {
+        let sorted = evidence.sortedColumns
+        var tableStyles: [UInt8: Set<CSVNumberStyle>] = [:]
+        for (key, column) in sorted { tableStyles[key.separator, default: []].formUnion(column.requiredStyles) }
+        // Between commas, "1,2" is as likely to be a list as a number, so it says nothing about other columns.
+        tableStyles[CSVDialect.standardSeparator]?.remove(.comma)
+        var columns: [String: Column] = [:]
+        var readings: [String: [Reading]] = [:]
+        for (key, column) in sorted {
+            let style =
+                decimal.map { CSVNumberStyle(decimal: $0) }
+                ?? Self.style(own: column.requiredStyles, table: tableStyles[key.separator] ?? [])
+            columns[key.name, default: Column()].styles[key.separator] = style
+            readings[key.name, default: []] += column.entries.map {
+                Reading(entry: $0, type: $0.cellClass.type(in: style))
+            }
+            if style == .plain, let cell = column.assumedFraction(separator: key.separator) {
+                columns[key.name]?.assumedFraction = cell
+            }
+        }
+        for (name, cells) in readings {
+            let type = Self.commonType(of: cells)
+            columns[name]?.type = type
+            if type == .string { columns[name]?.doubt = Self.doubt(about: cells, hasDecimal: decimal != nil) }
+        }
+        self.columns = columns
+        self.tableStyles = tableStyles
+    }
+
+    /// The type of a column; one without any value is text.
+    package func type(of name: String) -> CSVCellType { self.columns[name]?.type ?? .string }
+
+    func style(of name: String, separator: UInt8) -> CSVNumberStyle {
+        self.columns[name]?.styles[separator] ?? Self.style(own: [], table: self.tableStyles[separator] ?? [])
+    }
+
+    /// A column shows its own style; if all of its numbers are valid in both, the other columns decide.
+    private static func style(own: Set<CSVNumberStyle>, table: Set<CSVNumberStyle>) -> CSVNumberStyle {
+        if own.count > 1 { return .plain }
+        return own.first ?? (table.count > 1 ? .unclear : table.first ?? .plain)
+    }
+
+    private static func commonType(of cells: [Reading]) -> CSVCellType {
+        if cells.allSatisfy({ $0.type == .boolean }) { return cells.isEmpty ? .string : .boolean }
+        guard cells.allSatisfy({ $0.isNumber && $0.entry.cellClass.loss == .nothing }) else { return .string }
+        if cells.allSatisfy({ $0.type == .integer }) { return .integer }
+        return cells.contains { $0.entry.cellClass.form == .largeInteger } ? .string : .float
+    }
+
+    private static func doubt(about cells: [Reading], hasDecimal: Bool) -> Doubt? {
+        let hasFloats = cells.contains { $0.type == .float }
+        let loss = { (cell: Reading) -> CellClass.Loss in
+            let own = cell.entry.cellClass
+            return hasFloats && own.form == .largeInteger && own.loss == .nothing ? .digits : own.loss
+        }
+        let outliers = cells.filter {
+            !$0.entry.cellClass.isNumeric || loss($0) != .nothing || hasDecimal && !$0.isNumber
+        }
+        guard let first = outliers.min(by: { $0.entry.first < $1.entry.first }) else {
+            return self.separatorDoubt(about: cells)
+        }
+        let count = outliers.reduce(0) { $0 + $1.entry.count }
+        let total = cells.reduce(0) { $0 + $1.entry.count }
+        guard 2 * count <= total || hasFloats && outliers.allSatisfy({ loss($0) == .digits }) else { return nil }
+        let type: CSVCellType = hasFloats ? .float : .integer
+        return .outliers(first: first.entry.first, loss: loss(first), count: count, total: total, type: type)
+    }
+
+    private static func separatorDoubt(about cells: [Reading]) -> Doubt? {
+        let first = { (style: CSVNumberStyle) in
+            cells.filter { $0.entry.cellClass.requiredStyle == style }.map(\.entry.first).min()
+        }
+        if let point = first(.point), let comma = first(.comma) { return .bothSeparators(point: point, comma: comma) }
+        return cells.filter { !$0.isNumber }.map(\.entry.first).min().map { .unknownSeparator($0) }
+    }
+}
+
+extension ColumnEvidence {
+    fileprivate var requiredStyles: Set<CSVNumberStyle> { Set(self.entries.compactMap(\.cellClass.requiredStyle)) }
+
+    /// The first cell with a point that might separate thousands.
+    ///
+    /// In a comma-separated file that is unlikely, unless the column has both `980` and `1.250`.
+    fileprivate func assumedFraction(separator: UInt8) -> CellExample? {
+        let forms = self.entries.map(\.cellClass.form)
+        let isMixed = forms.contains(.integer) && forms.contains(.ambiguousPaddedPoint)
+        guard separator != CSVDialect.standardSeparator || isMixed else { return nil }
+        return self.entries.filter(\.cellClass.hasAmbiguousPoint).map(\.first).min()
+    }
+}
