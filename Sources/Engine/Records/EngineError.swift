@@ -19,17 +19,6 @@ package enum EngineError: Error, Sendable {
     case cancelled
 }
 
-extension EngineError {
-    /// Why a result can't be written.
-    static func formatting(_ error: ValueWalkError, _ what: String) -> EngineError {
-        guard error == .unlikeHeader else { return .corrupt("can't format \(what): \(error)") }
-        let message =
-            "can't write the result as CSV: a record has other fields than the line of names; emit the same fields for "
-            + "all, give :header as many names, or leave it out"
-        return .connector(ConnectorError(.user, retry: .never, message))
-    }
-}
-
 /// Where a record lies: what a person needs to look at it.
 package struct RecordPlace: Hashable, Sendable {
     /// The file, or how a key's group is called.

@@ -16,7 +16,19 @@ struct CSVFormatter {
     /// The names of the fields of maps, where the first record had one.
     private var fieldNames: [String] = []
 
-    init(_ dialect: CSVDialect) {
+    /// Whether the elements of a key that is a list have a column each.
+    private var spreadsKey = false
+    private var keyCount = 0
+
+    /// How the last record differed from the header, after ``ValueWalkError/unlikeHeader``.
+    private(set) var mismatch = ""
+
+    private let warnings: DataWarnings?
+    private let checksFormulas: Bool
+
+    init(_ dialect: CSVDialect, warnings: DataWarnings? = nil) {
+        self.warnings = warnings
+        self.checksFormulas = dialect.escapesFormulas ?? (warnings != nil)
         self.dialect = dialect
         self.separator = dialect.separator ?? CSVDialect.standardSeparator
     }
@@ -35,8 +47,14 @@ struct CSVFormatter {
             }
             return buffer.append("\r\n")
         }
-        try self.beginRow(hasKey: true, value, to: &buffer)
-        try self.appendField(key, to: &buffer)
+        if self.columnCount == nil { self.spreadsKey = self.shouldSpread(key, before: value) }
+        if self.spreadsKey, key.has(.list), key.count > 0 {
+            try self.beginRow(keyCount: key.count, value, to: &buffer)
+            try self.appendFields(key.elements, isFirst: true, to: &buffer)
+        } else {
+            try self.beginRow(keyCount: 1, value, to: &buffer)
+            try self.appendField(key, to: &buffer)
+        }
         if !value.has(.list) && !value.has(.map) || value.count > 0 { buffer.append(self.separator) }
         try self.endRow(value, to: &buffer)
     }
@@ -57,7 +75,7 @@ struct CSVFormatter {
             if buffer.count == start { buffer.append(Self.emptyField) }
             return buffer.append("\r\n")
         }
-        try self.beginRow(hasKey: false, record, to: &buffer)
+        try self.beginRow(keyCount: 0, record, to: &buffer)
         start = buffer.count
         try self.endRow(record, to: &buffer)
         guard buffer.count == start + 1 else { return }
@@ -71,30 +89,58 @@ struct CSVFormatter {
 
     // MARK: Names
 
+    private static func fieldCount(of value: Value) -> Int { value.has(.map) || value.has(.list) ? value.count : 1 }
+
+    /// A list is spread over columns if the program names that many, or writes the key as a list of that length.
+    private func shouldSpread(_ key: Value, before value: Value) -> Bool {
+        guard key.has(.list) else { return false }
+        if let names = self.dialect.names { return key.count > 1 && names.count != 1 + Self.fieldCount(of: value) }
+        return self.dialect.emittedNames?.keyParts?.count == key.count
+    }
+
     /// Writes the names before the first row, and sees that every other one has as many fields.
-    private mutating func beginRow(hasKey: Bool, _ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
-        let count = (hasKey ? 1 : 0) + (value.has(.map) || value.has(.list) ? value.count : 1)
+    private mutating func beginRow(keyCount: Int, _ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
+        let count = keyCount + Self.fieldCount(of: value)
         if let columnCount = self.columnCount {
-            guard count == columnCount else { throw .unlikeHeader }
+            guard count == columnCount, keyCount == self.keyCount else {
+                throw self.reject(keyCount: keyCount, value, columnCount: columnCount)
+            }
             return
         }
         self.fieldNames = try value.has(.map) ? Self.keys(of: value) : []
-        let names = self.names(count, hasKey: hasKey)
-        guard names.count == count else { throw .unlikeHeader }
+        let names = self.names(count, keyCount: keyCount)
+        guard names.count == count else { throw self.reject(keyCount: keyCount, value, columnCount: names.count) }
         self.columnCount = count
+        self.keyCount = keyCount
         for (index, name) in names.enumerated() {
             if index > 0 { buffer.append(self.separator) }
             var text = ByteBuffer()
             text.append(utf8: name)
-            self.append(field: text.bytes, to: &buffer)
+            self.append(text: text.bytes, to: &buffer)
         }
         buffer.append(UInt8(ascii: "\n"))
     }
 
-    private func names(_ count: Int, hasKey: Bool) -> [String] {
+    private mutating func reject(keyCount: Int, _ value: Value, columnCount: Int) -> ValueWalkError {
+        var text = ByteBuffer()
+        try? Self.append(value, to: &text)
+        let shown = text.slice(0, min(text.count, CellExample.byteLimit)).string
+        let valueCount = Self.fieldCount(of: value)
+        let difference =
+            keyCount + valueCount == columnCount
+            ? "other fields than the first record"
+            : "\(keyCount + valueCount) fields (\(keyCount) of its key and \(valueCount) of its value), but the header has \(columnCount)"
+        self.mismatch = "the record with the value \(shown) has \(difference)"
+        return .unlikeHeader
+    }
+
+    private func names(_ count: Int, keyCount: Int) -> [String] {
         if let names = self.dialect.names { return names }
         let emitted = self.dialect.emittedNames
-        var names = hasKey ? [emitted?.key ?? "key"] : []
+        var names = keyCount > 0 ? [emitted?.key ?? "key"] : []
+        if self.spreadsKey, keyCount > 0, let parts = emitted?.keyParts {
+            names = parts.enumerated().map { $1 ?? "key_\($0 + 1)" }
+        }
         if !self.fieldNames.isEmpty {
             names += self.fieldNames
         } else if let values = emitted?.values, names.count + values.count == count {
@@ -117,16 +163,19 @@ struct CSVFormatter {
     }
 
     /// Appends the fields of a value and the line's end; those of a map in the order of the names.
-    private func endRow(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
+    private mutating func endRow(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         switch value.tag {
         case .list: try self.appendFields(value.elements, isFirst: true, to: &buffer)
         case .map:
-            guard value.count == self.fieldNames.count else { throw .unlikeHeader }
+            let columnCount = self.keyCount + value.count
+            guard value.count == self.fieldNames.count else {
+                throw self.reject(keyCount: self.keyCount, value, columnCount: columnCount)
+            }
             let keys = try Self.keys(of: value)
             for (index, name) in self.fieldNames.enumerated() {
                 if index > 0 { buffer.append(self.separator) }
                 let place = keys[index] == name ? index : keys.firstIndex(of: name)
-                guard let place else { throw .unlikeHeader }
+                guard let place else { throw self.reject(keyCount: self.keyCount, value, columnCount: columnCount) }
                 try self.appendField(value.pairs[2 * place + 1], to: &buffer)
             }
         default: try self.appendField(value, to: &buffer)
@@ -148,7 +197,7 @@ struct CSVFormatter {
     }
 
     private func appendField(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
-        if value.isText { return self.append(field: value.text, to: &buffer) }
+        if value.isText { return self.append(text: value.text, to: &buffer) }
         var field = ByteBuffer()
         try Self.append(value, to: &field)
         self.append(field: field.bytes, to: &buffer)
@@ -165,6 +214,25 @@ struct CSVFormatter {
             var text = ValueText()
             try text.append(value, to: &field)
         }
+    }
+
+    @inline(__always)
+    private func append(text: Bytes, to buffer: inout ByteBuffer) {
+        if SpreadsheetFormula.mayMatch(text), self.checksFormulas { return self.append(suspect: text, to: &buffer) }
+        self.append(field: text, to: &buffer)
+    }
+
+    @inline(never)
+    private func append(suspect text: Bytes, to buffer: inout ByteBuffer) {
+        guard SpreadsheetFormula.matches(text) else { return self.append(field: text, to: &buffer) }
+        guard self.dialect.escapesFormulas == true else {
+            self.warnings?.report(.formula) { SpreadsheetFormula.warning(about: text) }
+            return self.append(field: text, to: &buffer)
+        }
+        var escaped = ByteBuffer()
+        escaped.append(UInt8(ascii: "'"))
+        escaped.append(text)
+        self.append(field: escaped.bytes, to: &buffer)
     }
 
     private func append(field bytes: Bytes, to buffer: inout ByteBuffer) {

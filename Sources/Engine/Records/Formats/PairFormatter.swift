@@ -17,13 +17,22 @@ package struct PairFormatter: ~Copyable {
 
     private var csv: CSVFormatter
 
-    init(format: RecordFormat) {
+    init(format: RecordFormat, warnings: DataWarnings? = nil) {
         self.format = format
         if case .csv(let dialect) = format {
-            self.csv = CSVFormatter(dialect)
+            self.csv = CSVFormatter(dialect, warnings: warnings)
         } else {
             self.csv = CSVFormatter(CSVDialect())
         }
+    }
+
+    /// Explains an error that appending `what` has just thrown.
+    func failure(_ error: ValueWalkError, _ what: String) -> EngineError {
+        guard error == .unlikeHeader else { return .corrupt("can't format \(what): \(error)") }
+        let message =
+            "can't write the result as CSV: \(self.csv.mismatch); emit the same fields in all records, give :header one "
+            + "name for each field, or leave :header out"
+        return .connector(ConnectorError(.user, retry: .never, message))
     }
 
     /// What comes next is the beginning of another part.
