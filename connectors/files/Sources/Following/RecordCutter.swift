@@ -7,7 +7,7 @@ enum RecordEnds: Hashable, Sendable {
     /// Lines, of which blank ones are none; a value that is closed is whole without a line's end.
     case json
     /// Lines, of which those within quotes go on; with a header the first names the fields.
-    case csv(hasHeader: Bool, separator: UInt8 = UInt8(ascii: ","))
+    case csv(hasHeader: Bool, separator: UInt8 = UInt8(ascii: ","), hasQuotes: Bool = true)
 }
 
 /// Cuts bytes that come bit by bit into whole records, and hands them out as messages that lie in its memory.
@@ -68,7 +68,7 @@ final class RecordCutter {
         unsafe self.joined.deallocate()
     }
 
-    private var hasHeader: Bool { if case .csv(true, _) = self.ends { true } else { false } }
+    private var hasHeader: Bool { if case .csv(true, _, _) = self.ends { true } else { false } }
 
     /// Whether the field names must be known before a resource is read from its middle.
     var wantsHeader: Bool { self.hasHeader }
@@ -167,7 +167,7 @@ final class RecordCutter {
 
     /// A title above a table would be taken for the names of its columns.
     private func checkBeginsWithNames(_ resource: String) throws(ConnectorError) {
-        guard self.needsHeader, self.position <= 3, case .csv(_, let separator) = self.ends else { return }
+        guard self.needsHeader, self.position <= 3, case .csv(_, let separator, _) = self.ends else { return }
         let head = unsafe Array(self.memory[self.pending].prefix(Self.headBytes))
         let lines = head.split(separator: UInt8(ascii: "\n"), maxSplits: Self.titleLines)
             .filter { line in line.contains { $0 > UInt8(ascii: " ") } }
@@ -292,15 +292,23 @@ final class RecordCutter {
         while index < self.pending.upperBound {
             let byte = unsafe self.memory[index]
             index += 1
-            if byte == UInt8(ascii: "\"") { self.isQuoted.toggle() }
+            if byte == UInt8(ascii: "\"") { self.isQuoted = !self.isQuoted && self.opensField(at: index - 1) }
             if byte == UInt8(ascii: "\n"), !self.isQuoted { return index }
         }
         return nil
     }
+
+    /// Whether a quote begins a field or is the second of two; in the middle of an unquoted field it is a character.
+    private func opensField(at quote: Int) -> Bool {
+        guard case .csv(_, let separator, _) = self.ends else { return false }
+        let before = unsafe self.memory[self.pending.lowerBound..<quote]
+        let last = unsafe before.last { $0 != UInt8(ascii: " ") || $0 == separator }
+        return last == nil || last == separator || (unsafe before.last) == UInt8(ascii: "\"")
+    }
 }
 
 extension RecordEnds {
-    fileprivate var isQuoting: Bool { if case .csv = self { true } else { false } }
+    fileprivate var isQuoting: Bool { if case .csv(_, _, true) = self { true } else { false } }
 }
 
 /// Tells a value that is whole from the beginning of one.
