@@ -84,7 +84,7 @@ extension FilesSource {
         guard self.encoding == nil else { return nil }
         var first: (path: String, finding: EncodingSample.Finding)?
         var count = 0
-        for file in EncodingSample.chosen(of: files) {
+        for file in EncodingSample.chosen(of: files) where !file.isPipe {
             guard let finding = EncodingSample.finding(in: file.path, size: file.size) else { continue }
             count += 1
             if first == nil { first = (file.path, finding) }

@@ -15,6 +15,7 @@ struct FileFinder {
         let size: Int64
         var inode: UInt64 = 0
         var modifiedNanoseconds: Int64 = 0
+        var isPipe = false
     }
 
     /// How many files one source may have.
@@ -30,6 +31,9 @@ struct FileFinder {
 
     /// Whether files may come and go while it looks.
     private var isFollowing = false
+
+    /// Whether a pipe that is named without wildcards is listed; otherwise it is an error.
+    private var readsPipes = false
     private var files: [File] = []
     private var names: [FileIdentity: String] = [:]
     private var passedOver: [String] = []
@@ -58,9 +62,11 @@ struct FileFinder {
     /// As ``files(of:isRecursive:)``, with what people should know of what was left out.
     static func find(
         _ patterns: [String],
-        isRecursive: Bool?
+        isRecursive: Bool?,
+        readsPipes: Bool = false
     ) throws(ConnectorError) -> (files: [File], remarks: [String]) {
         var finder = FileFinder(isRecursive: isRecursive)
+        finder.readsPipes = readsPipes
         for pattern in patterns {
             try finder.find(pattern)
         }
@@ -251,7 +257,15 @@ struct FileFinder {
             let before = self.foundCount
             try self.addAll(in: path, depth: depth + 1)
             if self.foundCount == before { self.emptyDirectories.append(path) }
-        case .symbolicLink, .other:
+        case .pipe where isNamed:
+            guard self.readsPipes else {
+                let message =
+                    "can't read '\(path)': it is a pipe, which only `weir run` can read, without --processes and without "
+                    + ":follow; leave those out, or write its content to a file first"
+                throw ConnectorError(.user, retry: .never, message)
+            }
+            try self.add(status, as: path)
+        case .symbolicLink, .pipe, .other:
             // Waiting in a directory for sockets and pipes is nobody's wish; one that is named is a mistake.
             guard isNamed else { return }
             let message = "can't read '\(path)': it is neither a file nor a directory; name a regular file"
@@ -278,7 +292,8 @@ struct FileFinder {
                 path: name,
                 size: status.size,
                 inode: status.identity?.number ?? 0,
-                modifiedNanoseconds: status.modifiedNanoseconds
+                modifiedNanoseconds: status.modifiedNanoseconds,
+                isPipe: status.kind == .pipe
             )
         )
     }
@@ -292,7 +307,7 @@ struct FileFinder {
             case .directory where self.isRecursive != false: try self.addAll(in: path, depth: depth + 1)
             case .file: try self.add(path, isNamed: false, depth: depth, status)
             case .symbolicLink: try self.addLinked(path, depth: depth)
-            case .directory, .other, nil: continue
+            case .directory, .pipe, .other, nil: continue
             }
         }
     }

@@ -80,7 +80,8 @@ public struct FilesConnector: ConnectorFactory {
                 patterns: patterns,
                 isRecursive: isRecursive,
                 encoding: encoding,
-                readsFolders: call.boolean("folders") ?? false
+                readsFolders: call.boolean("folders") ?? false,
+                ends: ends
             )
         }
         guard call.boolean("folders") != true else {
@@ -98,7 +99,8 @@ public struct FilesConnector: ConnectorFactory {
         case "json": return .json
         case "csv":
             let separator = call.text("separator")?.utf8.first ?? UInt8(ascii: ",")
-            return .csv(hasHeader: call.boolean("header") ?? false, separator: separator)
+            let hasQuotes = call.boolean("quote") ?? true
+            return .csv(hasHeader: call.boolean("header") ?? false, separator: separator, hasQuotes: hasQuotes)
         default: return .lines
         }
     }

@@ -14,6 +14,10 @@ public struct FilesSource: Source {
     /// Whether records have the fields that folders are called after: `day=2024-03-05/`.
     var readsFolders = false
 
+    /// Whether paths may name pipes, and how a stream finds the ends of records in one.
+    var readsPipes = false
+    var ends = RecordEnds.lines
+
     public var summary: String {
         self.patterns.joined(separator: ", ")
     }
@@ -28,7 +32,7 @@ public struct FilesSource: Source {
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
         precondition(targetBytes > 0, "a split needs at least a byte")
-        let found = try FileFinder.find(self.patterns, isRecursive: self.isRecursive)
+        let found = try FileFinder.find(self.patterns, isRecursive: self.isRecursive, readsPipes: self.readsPipes)
         for remark in found.remarks { note(remark) }
         if let remark = self.encodingRemark(on: found.files, framing: framing) { note(remark) }
         var splits: [Split] = []
@@ -50,7 +54,9 @@ public struct FilesSource: Source {
     }
 
     public func place(of split: Split) -> SplitPlace? {
-        SplitPlace(file: split.resource, fields: self.readsFolders ? FolderFields.of(path: split.resource) : [])
+        var place = self.readsFolders ? FolderFields.place(of: split.resource) : SplitPlace(file: split.resource)
+        place.isRepeatable = !self.isPipe(split)
+        return place
     }
 
     public func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
@@ -59,7 +65,8 @@ public struct FilesSource: Source {
         if isCut, let encoding = self.encoding, !encoding.isPlain {
             return EmptyReader(bytes: split.weightBytes)
         }
-        return try SplitOpening(split: split, framing: framing, encoding: self.encoding).makeReader()
+        let opening = SplitOpening(split: split, framing: framing, encoding: self.encoding)
+        return try self.isPipe(split) ? NamedPipe.makeReader(opening) : opening.makeReader()
     }
 
     private func append(

@@ -5,17 +5,19 @@ enum FolderFields {
     /// Stands for no value.
     private static let nothing = "__HIVE_DEFAULT_PARTITION__"
 
-    /// Those of a file, the outermost first; of equal names the innermost counts.
-    static func of(path: String) -> [SplitPlace.Field] {
+    /// The fields of a file, the outermost first; of several with one name, the innermost is used.
+    static func place(of path: String) -> SplitPlace {
         var fields: [SplitPlace.Field] = []
         for folder in path.utf8.split(separator: UInt8(ascii: "/")).dropLast() {
             guard let sign = folder.firstIndex(of: UInt8(ascii: "=")), sign > folder.startIndex else { continue }
             let name = Self.unescaped(folder[..<sign])
             let value = Self.unescaped(folder[folder.index(after: sign)...])
             fields.removeAll { $0.name == name }
-            if value != Self.nothing { fields.append(SplitPlace.Field(name, value)) }
+            fields.append(SplitPlace.Field(name, value))
         }
-        return fields
+        var place = SplitPlace(file: path, fields: fields.filter { $0.value != Self.nothing })
+        place.emptyFields = fields.filter { $0.value == Self.nothing }.map(\.name)
+        return place
     }
 
     /// What can't stand in the name of a folder is written as `%2F`.

@@ -160,6 +160,7 @@ struct FileStatus: Hashable, Sendable {
         case file
         case directory
         case symbolicLink
+        case pipe
         case other
     }
 
@@ -181,6 +182,7 @@ struct FileStatus: Hashable, Sendable {
             case S_IFREG: .file
             case S_IFDIR: .directory
             case S_IFLNK: .symbolicLink
+            case S_IFIFO: .pipe
             default: .other
             }
         self.size = Int64(status.st_size)

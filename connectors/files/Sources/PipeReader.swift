@@ -8,6 +8,7 @@ final class PipeReader: StreamReader {
     typealias Opening = () throws(ConnectorError) -> Int32
 
     private let cutter: RecordCutter
+    private let name: String
     private let opening: Opening
     private var pipe: Int32?
     private var end: Int64 = 0
@@ -22,9 +23,19 @@ final class PipeReader: StreamReader {
     private static let waitMilliseconds: Int32 = 10
 
     /// `opening`: Gives the descriptor, which is closed by this.
-    init(ends: RecordEnds, opening: @escaping Opening) {
+    init(ends: RecordEnds, name: String = StandardInput.name, opening: @escaping Opening) {
+        self.name = name
         self.cutter = RecordCutter(ends)
         self.opening = opening
+    }
+
+    /// Throws if the program names an encoding that would have to be converted.
+    static func checkIsPlain(_ encoding: TextEncoding?, of name: String) throws(ConnectorError) {
+        guard encoding?.isPlain == false else { return }
+        let message =
+            "can't read \(name) of a stream in another encoding; convert it on the way, as in "
+            + "`… | iconv -f windows-1252 -t utf-8 | weir run job.fl`, and leave :encoding out"
+        throw ConnectorError(.user, retry: .never, message)
     }
 
     deinit {
@@ -51,21 +62,21 @@ final class PipeReader: StreamReader {
         while block.count == 0 {
             self.isSilent = !Self.hasSomething(pipe)
             guard !self.isSilent else { return }
-            let room = try unsafe self.cutter.room(of: StandardInput.name)
+            let room = try unsafe self.cutter.room(of: self.name)
             let count = unsafe read(pipe, room.baseAddress, room.count)
             guard count >= 0 else {
                 if errno == EINTR || errno == EAGAIN { return }
-                throw SystemFailure.last.error("read \(StandardInput.name)")
+                throw SystemFailure.last.error("read \(self.name)")
             }
             if self.isAtStart, count > 0 {
                 self.isAtStart = false
-                try unsafe Self.checkIsText(UnsafeRawBufferPointer(rebasing: room[0..<count]))
+                try unsafe self.checkIsText(UnsafeRawBufferPointer(rebasing: room[0..<count]))
             }
             if self.warning == nil, count > 0 {
                 unsafe self.checkEncoding(UnsafeRawBufferPointer(rebasing: room[0..<count]))
             }
             self.cutter.add(count)
-            try self.cutter.checkIsOfLines(StandardInput.name)
+            try self.cutter.checkIsOfLines(self.name)
             self.cutter.cut(into: block, split: 0, isAtEnd: false, isLast: count == 0)
             if count == 0, block.count == 0 {
                 self.close()
@@ -80,7 +91,7 @@ final class PipeReader: StreamReader {
         guard let index = unsafe EncodingSample.firstInvalid(in: bytes, isCutBefore: true) else { return }
         let digits = String(unsafe bytes[index], radix: 16, uppercase: true)
         self.warning =
-            "\(StandardInput.name) isn't in UTF-8 (byte \(digits)): letters beyond ASCII come out wrong; convert it on the way, as "
+            "\(self.name) isn't in UTF-8 (byte \(digits)): letters beyond ASCII come out wrong; convert it on the way, as "
             + "in `… | iconv -f windows-1252 -t utf-8 | weir run job.fl`"
     }
 
@@ -90,16 +101,16 @@ final class PipeReader: StreamReader {
     }
 
     /// What isn't text can be made so on the way.
-    private static func checkIsText(_ head: UnsafeRawBufferPointer) throws(ConnectorError) {
+    private func checkIsText(_ head: UnsafeRawBufferPointer) throws(ConnectorError) {
         let advice: String
         switch unsafe FileContent(head: head, fileName: "", encoding: nil) {
         case .plain: return
-        case .foreign(let format): throw format.error(StandardInput.name, in: nil)
+        case .foreign(let format): throw format.error(self.name, in: nil)
         case .compressed(let format):
             advice = "it is compressed; unpack it on the way, as in `… | \(format.rawValue) -dc"
         case .encoded: advice = "it is UTF-16 or UTF-32; convert it on the way, as in `… | iconv -f utf-16 -t utf-8"
         }
-        let message = "can't read \(StandardInput.name) of a stream: \(advice) | weir run job.fl`"
+        let message = "can't read \(self.name) of a stream: \(advice) | weir run job.fl`"
         throw ConnectorError(.user, retry: .never, message)
     }
 

@@ -41,6 +41,26 @@ struct SplitOpening {
         return try self.makeReader(file, isUnsized ? nil : status, content)
     }
 
+    /// Takes over the descriptor of a pipe, and waits for its first bytes.
+    func makeReader(pipe descriptor: Int32) throws(ConnectorError) -> any SourceReader {
+        let pipe = try self.open(pipe: descriptor)
+        let content: FileContent
+        do {
+            content = try Self.content(of: pipe, encoding: self.encoding)
+        } catch {
+            throw error.error("read \(self.path)")
+        }
+        return try self.makeReader(pipe, nil, content)
+    }
+
+    private func open(pipe descriptor: Int32) throws(ConnectorError) -> OpenFile {
+        do {
+            return try OpenFile(pipe: descriptor, name: self.path, headLength: FileContent.headLength)
+        } catch {
+            throw error.error("read \(self.path)")
+        }
+    }
+
     private var isOfLines: Bool { if case .lines = self.framing { true } else { false } }
 
     /// `status`: Nil for what has no size, and can't be read again.
@@ -89,8 +109,12 @@ struct SplitOpening {
         case .foreign(let foreign): throw foreign.error(self.path, in: format.rawValue)
         case .encoded(let encoding):
             return try self.reader(ConvertedSupply(supply, encoding.makeConverter(for: self.path)))
-        // Who compressed it twice is told by the records.
-        case .plain, .compressed: return try self.reader(supply)
+        case .compressed(let inner):
+            let message =
+                "can't read '\(self.path)' as text: it is compressed twice (\(inner.rawValue) within \(format.rawValue)); "
+                + "unpack it once with `\(format.rawValue) -dc < '\(self.path)' > unpacked`"
+            throw ConnectorError(.user, retry: .never, message)
+        case .plain: return try self.reader(supply)
         }
     }
 

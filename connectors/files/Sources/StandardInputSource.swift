@@ -22,23 +22,7 @@ struct StandardInputSource: StreamSource {
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         try StandardInput.take(for: Self.taker)
         let opening = SplitOpening(split: split, framing: framing, encoding: self.encoding)
-        let pipe = try Self.openPipe()
-        let content: FileContent
-        do {
-            content = try SplitOpening.content(of: pipe, encoding: self.encoding)
-        } catch {
-            throw error.error("read \(StandardInput.name)")
-        }
-        return try opening.makeReader(pipe, nil, content)
-    }
-
-    private static func openPipe() throws(ConnectorError) -> OpenFile {
-        let descriptor = try StandardInput.open()
-        do {
-            return try OpenFile(pipe: descriptor, name: StandardInput.name, headLength: FileContent.headLength)
-        } catch {
-            throw error.error("read \(StandardInput.name)")
-        }
+        return try opening.makeReader(pipe: StandardInput.open())
     }
 
     // MARK: Streams
@@ -49,12 +33,7 @@ struct StandardInputSource: StreamSource {
     }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
-        guard self.encoding?.isPlain ?? true else {
-            let message =
-                "can't read \(StandardInput.name) of a stream in another encoding; convert it on the way, as in "
-                + "`… | iconv -f windows-1252 -t utf-8 | weir run job.fl`, and leave :encoding out"
-            throw ConnectorError(.user, retry: .never, message)
-        }
+        try PipeReader.checkIsPlain(self.encoding, of: StandardInput.name)
         return PipeReader(ends: self.ends) { () throws(ConnectorError) in
             try StandardInput.take(for: Self.taker)
             return try StandardInput.open()

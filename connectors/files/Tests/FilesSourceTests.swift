@@ -309,7 +309,7 @@ import Testing
         #expect(error?.message.contains("neither a file nor a directory") == true)
     }
 
-    @Test func `a named pipe is an error and not waited for`() throws {
+    @Test func `a named pipe is an error unless the source may read pipes`() throws {
         let path = self.directory.file("pipe")
         let made = unsafe mkfifo(path, 0o600)
         try #require(made == 0)
@@ -318,6 +318,6 @@ import Testing
             try FilesSource(patterns: [path], isRecursive: nil).lines()
         }
 
-        #expect(error?.message.contains("neither a file nor a directory") == true)
+        #expect(error?.message.contains("it is a pipe") == true)
     }
 }

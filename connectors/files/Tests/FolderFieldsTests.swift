@@ -14,7 +14,7 @@ import Testing
         ("in/day=/x.json", ["day": ""]),
     ])
     func `folders that are called after a field give it`(path: String, fields: [String: String]) {
-        let found = FolderFields.of(path: path)
+        let found = FolderFields.place(of: path).fields
 
         #expect(Dictionary(uniqueKeysWithValues: found.map { ($0.name, $0.value) }) == fields)
     }
