@@ -12,7 +12,7 @@ package final class CompiledJob: Sendable {
     private let map: MapCall
     private let combine: CombineStep.Method?
     private let reduce: ReduceCall?
-    private let decode: DecodeStep
+    package let decode: DecodeStep
     private let output: RecordFormat
     private let isSorted: Bool
     private let limits: MachineLimits
@@ -31,6 +31,8 @@ package final class CompiledJob: Sendable {
     /// Whether the map makes the same of the same records each time.
     package var isRepeatable: Bool { self.program.isRepeatable }
 
+    package var warnings: DataWarnings? { self.limits.warnings }
+
     /// The tables that its functions look up, in the order of their numbers.
     package var tables: [ConnectorCall] { self.program.tables }
 
@@ -46,6 +48,7 @@ package final class CompiledJob: Sendable {
         var compiler = ProgramCompiler()
         self.graph = graph
         self.limits = limits
+        limits.warnings?.setComparedFields(parts.map.whole.closure.comparedFields)
         self.decode = parts.projects ? parts.decode : DecodeStep(format: parts.decode.format, lines: parts.decode.lines)
         self.output = parts.output
         self.isSorted = parts.isSorted
@@ -178,7 +181,8 @@ package final class CompiledJob: Sendable {
                 policy: self.policy,
                 batchBytes: self.batchBytes,
                 recordBytesLimit: self.limits.memoryBytes,
-                surroundings: RecordSurroundings(tables: tables)
+                surroundings: RecordSurroundings(tables: tables),
+                warnings: self.warnings
             )
             let rejected = try self.rejectedWriter(subtask: subtask, attempt: attempt, sink: deadLetters, beside: route)
             let kernel = MapKernel(self.kernel, output: output)
@@ -186,7 +190,7 @@ package final class CompiledJob: Sendable {
                 machine: Machine(program: self.program, limits: self.limits, host: output),
                 function: self.map,
                 kernel: kernel,
-                decoder: RecordDecoder(self.decode),
+                decoder: RecordDecoder(self.decode, warnings: self.warnings),
                 policy: self.policy,
                 deadLetters: rejected
             )
@@ -260,7 +264,8 @@ package final class CompiledJob: Sendable {
             sink: sink,
             attempt: attempt,
             partitions: self.graph.partitions(ofSubtask: subtask),
-            format: self.output
+            format: self.output,
+            warnings: self.warnings
         )
         let host = ReduceHost(
             output: writer,

@@ -54,7 +54,7 @@ struct RecordDecoder: ~Copyable {
     /// Memory behind a block that may be read.
     private static let readableCount = SourceBlock.padding
 
-    init(_ step: DecodeStep, cutsValues: Bool = true) {
+    init(_ step: DecodeStep, cutsValues: Bool = true, warnings: DataWarnings? = nil) {
         self.format = step.format
         self.cutsValues = cutsValues
         let fields = step.fields ?? []
@@ -70,6 +70,7 @@ struct RecordDecoder: ~Copyable {
         if case .json = step.format { self.extractsFields = !fields.isEmpty } else { self.extractsFields = false }
         self.isProjected = step.fields != nil
         self.csv = CSVReader(dialect: CSVDialect())
+        self.csv.context.warnings = warnings
         self.makeReader()
         self.fillAbsentValues()
     }
@@ -86,18 +87,18 @@ struct RecordDecoder: ~Copyable {
     /// A column that the place of the records says may be missing.
     private mutating func makeReader() {
         guard case .csv(let dialect) = self.format else { return }
-        let columns = self.projected.map { field in
-            CSVColumn(field.name, isRequired: !field.isOptional && self.placeFields.value(of: field.name) == nil)
-        }
-        self.csv = CSVReader(dialect: dialect, columns: self.isProjected ? columns : nil)
+        let columns = self.isProjected ? self.projected.map { CSVColumn($0.name, isRequired: !$0.isOptional) } : nil
+        let context = self.csv.context
+        self.csv = CSVReader(dialect: dialect, columns: columns, placeNames: self.placeFields.names)
+        self.csv.context = context
     }
 
     /// Records of another place follow.
     mutating func setPlace(_ place: SplitPlace?) {
-        let fields = place?.fields ?? []
-        guard self.hasPlaceFields || !fields.isEmpty else { return }
-        self.hasPlaceFields = !fields.isEmpty
-        self.placeFields.set(fields)
+        self.csv.context.schema = place?.schema?.object as? TableSchema
+        guard self.hasPlaceFields || place?.fieldNames.isEmpty == false else { return }
+        self.placeFields.set(place, format: self.format)
+        self.hasPlaceFields = !self.placeFields.names.isEmpty
         self.makeReader()
         self.fillAbsentValues()
     }
@@ -135,7 +136,8 @@ struct RecordDecoder: ~Copyable {
         if case .csv = self.format {
             if self.resource != split.resource || block.position == 0 {
                 self.csv.beginResource()
-                self.csvFailure = nil
+                self.csv.context.resource = split.resource
+                self.csvFailure = self.placeFields.failure
             }
             let bytes = unsafe Bytes(start: self.base, count: self.count)
             // A part of a file comes behind the file's beginning, which says how it is written.
@@ -338,6 +340,7 @@ struct RecordDecoder: ~Copyable {
             }
         case .csv:
             self.csv.beginResource(isMessage: true)
+            self.csv.context.resource = place.resource
             do throws(CSVError) {
                 try self.csv.begin(self.rawBytes, at: 0)
             } catch {

@@ -58,6 +58,7 @@ package final class CompiledStream: Sendable {
         self.memoryBytes = memoryBytes
         self.tableBytes = tableBytes
         self.limits = limits
+        limits.warnings?.setComparedFields(plan.map.whole.closure.comparedFields)
         self.order = order ?? .bounded(plan.definition.settings.outOfOrdernessBound ?? outOfOrdernessBound)
         self.windows = try StreamWindows(plan, limits.timeZones)
         let whole = try compiler.add(plan.map.whole.closure.discardingResult)
@@ -105,6 +106,8 @@ package final class CompiledStream: Sendable {
 
     /// Of the largest record, with its key.
     package var recordBytesLimit: Int { self.limits.memoryBytes }
+
+    package var warnings: DataWarnings? { self.limits.warnings }
 
     /// What its program calls it.
     package var name: String { self.plan.definition.name }
@@ -191,7 +194,7 @@ package final class CompiledStream: Sendable {
     package func makeMapStage(tables: [LookupTable] = [], sideForms: [OutputForm] = []) -> StreamMapStage {
         let definition = self.plan.definition
         let sides = zip(definition.settings.sides, sideForms).map { side, form in
-            SideStream(side, form: form, options: definition.messageOptions(of: side))
+            SideStream(side, form: form, options: definition.messageOptions(of: side), warnings: self.warnings)
         }
         return self.makeMapStage(
             self.functions,
@@ -254,7 +257,8 @@ package final class CompiledStream: Sendable {
             formatter: StreamFormatter(
                 form: form,
                 format: definition.settings.sinkFormat,
-                content: definition.kind == .streamProcessor ? .groups : .pairs
+                content: definition.kind == .streamProcessor ? .groups : .pairs,
+                warnings: self.warnings
             ),
             options: definition.outputMessages,
             jobName: definition.name

@@ -96,7 +96,8 @@ package struct MapOutput: ~Copyable {
         policy: RecordPolicy,
         batchBytes: Int = Self.batchBytes,
         recordBytesLimit: Int = MachineLimits().memoryBytes,
-        surroundings: RecordSurroundings = RecordSurroundings(tables: [])
+        surroundings: RecordSurroundings = RecordSurroundings(tables: []),
+        warnings: DataWarnings? = nil
     ) {
         self.surroundings = surroundings
         self.policy = policy
@@ -136,7 +137,7 @@ package struct MapOutput: ~Copyable {
             self.aggregation = Aggregation(columns: [.count])
             self.tableBytesLimit = 0
             self.rows = RowOutput(routing: noRouting, batchBytes: RecordBatch.headerBytes)
-            self.formatter = PairFormatter(format: format)
+            self.formatter = PairFormatter(format: format, warnings: warnings)
             self.writer = writer
         }
     }
@@ -297,7 +298,7 @@ package struct MapOutput: ~Copyable {
                 let value = unsafe try self.pairs.value(self.pairs.values[index], in: &self.arena)
                 try self.formatter.append(key: key, value: value)
             } catch let error as ValueWalkError {
-                throw .formatting(error, "an emitted pair")
+                throw self.formatter.failure(error, "an emitted pair")
             } catch {
                 throw .corrupt("can't format an emitted pair: \(error)")
             }
@@ -364,7 +365,7 @@ extension MapOutput: RecordHost {
             do throws(ValueWalkError) {
                 try self.formatter.append(key: key, value: value)
             } catch {
-                throw .formatting(error, "an emitted pair")
+                throw self.formatter.failure(error, "an emitted pair")
             }
             try self.formatter.flush(to: writer)
         } catch {

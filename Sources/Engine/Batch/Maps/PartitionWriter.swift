@@ -16,12 +16,18 @@ package struct PartitionWriter: ~Copyable {
 
     private static let flushBytes = 128 << 10
 
-    package init(sink: any Sink, attempt: Int, partitions: Range<Int>, format: RecordFormat) {
+    package init(
+        sink: any Sink,
+        attempt: Int,
+        partitions: Range<Int>,
+        format: RecordFormat,
+        warnings: DataWarnings? = nil
+    ) {
         self.sink = sink
         self.attempt = attempt
         self.partition = partitions.lowerBound
         self.last = partitions.upperBound
-        self.formatter = PairFormatter(format: format)
+        self.formatter = PairFormatter(format: format, warnings: warnings)
     }
 
     /// Goes on to `partition`: those before it are complete.
@@ -34,7 +40,7 @@ package struct PartitionWriter: ~Copyable {
         do {
             try self.formatter.append(key: key, value: value)
         } catch {
-            throw .formatting(error, "a result")
+            throw self.formatter.failure(error, "a result")
         }
         self.pairCount &+= 1
         if self.formatter.count >= Self.flushBytes { try self.flush() }

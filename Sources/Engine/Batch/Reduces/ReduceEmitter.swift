@@ -213,6 +213,9 @@ struct ReduceEmitter: ~Copyable {
         let name = call.kind.rawValue
         switch state.result(of: call.kind) {
         case .value(let value):
+            if value.has(.string) {
+                self.machine.workspace.limits.warnings?.checkExtreme(value, isMaximum: call.kind == .max)
+            }
             return value
         case .long(let sum):
             if let value = WideInteger(sum).value(in: &self.machine.workspace.arena) { return value }

@@ -28,6 +28,7 @@ package struct LookupTableBuilder: ~Copyable {
     private let key: String
     private let bytesLimit: Int
     private let decode: DecodeStep
+    private let warnings: DataWarnings?
     private var decoder: RecordDecoder
     private var arena = Arena(limitBytes: 256 << 20)
     private var entries = ByteBuffer(capacity: 1 << 16)
@@ -40,12 +41,16 @@ package struct LookupTableBuilder: ~Copyable {
     private var keyBytes = ByteBuffer()
     private var recordBytes = ByteBuffer()
 
-    package init(_ table: TableDefinition, bytesLimit: Int) {
+    package init(_ table: TableDefinition, bytesLimit: Int, warnings: DataWarnings? = nil) {
+        self.warnings = warnings
         self.key = table.key
         self.bytesLimit = bytesLimit
         self.decode = DecodeStep(format: table.format)
-        self.decoder = RecordDecoder(self.decode)
+        self.decoder = RecordDecoder(self.decode, warnings: warnings)
     }
+
+    /// Announces the place of the split whose blocks follow.
+    package mutating func beginSplit(at place: SplitPlace?) { self.decoder.setPlace(place) }
 
     /// Adds the records of a block.
     package mutating func add(_ block: SourceBlock, of split: Split) throws(LookupTableError) {
@@ -57,7 +62,7 @@ package struct LookupTableBuilder: ~Copyable {
     package mutating func endSplit() throws(LookupTableError) {
         self.decoder.endResource()
         while try self.addRecord() {}
-        self.decoder = RecordDecoder(self.decode)
+        self.decoder = RecordDecoder(self.decode, warnings: self.warnings)
     }
 
     /// Adds the record of a message; one without a value removes the record whose key reads as that of the message.

@@ -217,11 +217,11 @@ final class SideStream {
     let keepsHeaders: Bool
     let block = OutputBlock()
 
-    init(_ side: SideOutput, form: OutputForm, options: MessageOptions) {
+    init(_ side: SideOutput, form: OutputForm, options: MessageOptions, warnings: DataWarnings?) {
         self.name = side.name
         self.nameBytes = Array(side.name.utf8)
         self.formatter = MessageFormatter(
-            StreamFormatter(form: form, format: side.format, content: .records),
+            StreamFormatter(form: form, format: side.format, content: .records, warnings: warnings),
             options: options
         )
         self.usesSource = options.usesSource

@@ -11,6 +11,9 @@ package struct MachineLimits: Hashable, Sendable {
     /// Nil except for the functions of a job.
     package var jobData: JobDataAccess?
 
+    /// Receives warnings about the data; nil except for the functions of a job.
+    package var warnings: DataWarnings?
+
     /// For tests: garbage is collected wherever it may be, and what was left behind is overwritten.
     package var isStressed = false
 

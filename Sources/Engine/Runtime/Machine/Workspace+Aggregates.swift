@@ -156,7 +156,11 @@ extension Workspace {
             guard !sum.isInexact, sum.hasLongs else { throw .integerOverflow(operation: Builtin.sum.name) }
             return try self.makeLong(sum.integers, .sum)
         case .mean: return aggregate.count == 0 ? .nil : Value(aggregate.sum.float / Double(aggregate.count))
-        case .min, .max: return aggregate.kept
+        case .min, .max:
+            if aggregate.kept.has(.string) {
+                self.limits.warnings?.checkExtreme(aggregate.kept, isMaximum: aggregate.builtin == .max)
+            }
+            return aggregate.kept
         case .countDistinct: return Value(Int64(aggregate.distinct.count))
         default: return Value(aggregate.count)
         }

@@ -12,9 +12,9 @@ final class SplitDecoder {
     /// Records that begin before this offset were read before.
     var firstOffset: Int64 = 0
 
-    init(_ step: DecodeStep, place: SplitPlace? = nil) {
+    init(_ step: DecodeStep, place: SplitPlace? = nil, warnings: DataWarnings? = nil) {
         unsafe self.memory = .allocate(capacity: 1)
-        unsafe self.memory.initialize(to: RecordDecoder(step, cutsValues: false))
+        unsafe self.memory.initialize(to: RecordDecoder(step, cutsValues: false, warnings: warnings))
         unsafe self.memory.pointee.setPlace(place)
     }
 

@@ -73,12 +73,12 @@ package struct StreamMapStage: ~Copyable {
             output: functions.output
         )
         self.probe = RecordProbe(functions.probe)
+        self.messageDecoder = SplitDecoder(decode, warnings: machine.workspace.limits.warnings)
         self.machine = machine
         self.functions = functions
         self.decode = decode
         self.policy = policy
         self.windows = windows
-        self.messageDecoder = SplitDecoder(decode)
         self.clock = WatermarkTracker(limits.order)
         self.tableBytesLimit = limits.tableBytes
         self.tables = OpenTables(windows.layout, routing: routing)
@@ -110,7 +110,10 @@ package struct StreamMapStage: ~Copyable {
     ) -> Int {
         self.splitNames.append(name)
         self.surroundings.addSplit(origin)
-        self.decoders.append(isOfMessages ? self.messageDecoder : SplitDecoder(self.decode, place: origin?.place))
+        let warnings = self.machine.workspace.limits.warnings
+        self.decoders.append(
+            isOfMessages ? self.messageDecoder : SplitDecoder(self.decode, place: origin?.place, warnings: warnings)
+        )
         return self.clock.addSplit(latest: latest)
     }
 

@@ -88,9 +88,9 @@ struct WindowEmitter: ~Copyable {
                 var arguments = [key]
                 arguments.reserveCapacity(self.layout.columns.count + 1)
                 for column in self.layout.results {
-                    arguments.append(
-                        try unsafe table.result(of: column, states, in: &self.machine.workspace.arena)
-                    )
+                    let value = try unsafe table.result(of: column, states, in: &self.machine.workspace.arena)
+                    if value.has(.string) { self.machine.workspace.limits.warnings?.check(value, of: column) }
+                    arguments.append(value)
                 }
                 _ = try self.machine.call(function, arguments)
             }
@@ -108,7 +108,15 @@ struct WindowEmitter: ~Copyable {
     ) -> Bool {
         do {
             try self.machine.host.write(template) { index in
-                unsafe try table.result(of: self.layout.columns[index], states, in: &self.machine.workspace.arena)
+                let value = unsafe try table.result(
+                    of: self.layout.columns[index],
+                    states,
+                    in: &self.machine.workspace.arena
+                )
+                if value.has(.string) {
+                    self.machine.workspace.limits.warnings?.check(value, of: self.layout.columns[index])
+                }
+                return value
             }
             return true
         } catch {
@@ -137,6 +145,9 @@ struct WindowEmitter: ~Copyable {
             }
         } catch {
             return try self.reject(key, error, self.mark)
+        }
+        for index in self.results.indices where self.results[index].has(.string) {
+            self.machine.workspace.limits.warnings?.check(self.results[index], of: self.layout.results[index])
         }
         if let template = self.template, self.writeResults(template) { return }
         let mark = self.mark
@@ -330,5 +341,13 @@ extension SliceTable {
             )
             throw EvaluationError(code, at: column.aggregate.range)
         }
+    }
+}
+
+extension DataWarnings {
+    fileprivate func check(_ result: Value, of column: WindowLayout.Column) {
+        let function = column.aggregate.function
+        guard function == .min || function == .max else { return }
+        self.checkExtreme(result, isMaximum: function == .max, input: column.aggregate.input)
     }
 }
