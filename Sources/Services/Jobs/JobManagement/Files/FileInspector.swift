@@ -1,0 +1,161 @@
+internal import ConnectorKit
+internal import CoreTypes
+internal import Engine
+internal import Environment
+internal import JobExecution
+internal import Platform
+internal import Synchronization
+internal import WireFormat
+internal import WorkerService
+
+/// Asks a node to read splits of CSV files ahead, for a job that infers types.
+struct InspectionOrder: Hashable, Sendable {
+    /// Drawn at random by the sender; a repeated question has the same number.
+    let number: UInt64
+    let listing: FileListing
+    let request: InspectionRequest
+    let splits: [Split]
+
+    func write(to writer: inout MessageWriter) {
+        writer.write(self.number)
+        self.listing.write(to: &writer)
+        self.request.write(to: &writer)
+        writer.write(self.splits) { split, writer in split.write(to: &writer) }
+    }
+}
+
+extension InspectionOrder {
+    init(from reader: inout MessageReader) throws(MessageError) {
+        self.init(
+            number: try reader.read(),
+            listing: try FileListing(from: &reader),
+            request: try InspectionRequest(from: &reader),
+            splits: try reader.readArray { reader throws(MessageError) in try Split(from: &reader) }
+        )
+    }
+}
+
+/// Reads files of this node ahead for the managers of jobs on other nodes.
+///
+/// Isolation: any thread; its own thread reads.
+final class FileInspector: Sendable {
+    private struct Order {
+        var askedAt: Duration
+        var reply = NodeReply.working
+    }
+
+    /// Further orders are accepted when earlier ones have expired.
+    private static let orderLimit = 256
+
+    /// A manager repeats its question every few seconds, so an order is abandoned after this long without one.
+    private static let expiry = Duration.seconds(30)
+
+    private let connectors: any ConnectorResolver
+    private let thread: WorkThread
+    private let clock = SystemMonotonicClock()
+    private let orders = Mutex<[UInt64: Order]>([:])
+
+    init(_ connectors: any ConnectorResolver) throws(EnvironmentError) {
+        self.connectors = connectors
+        self.thread = try WorkThread(name: "weir-infer")
+    }
+
+    func close() {
+        self.orders.withLock { $0.removeAll() }
+        self.thread.close()
+    }
+
+    /// Replies with the encoded ``TableEvidence``; a repeated question gets ``NodeReply/working`` until that is ready.
+    func inspect(_ order: InspectionOrder, _ give: @escaping @Sendable (NodeReply) -> Void) {
+        let now = self.clock.now
+        let known = self.orders.withLock { orders -> NodeReply? in
+            orders = orders.filter { now - $0.value.askedAt <= Self.expiry }
+            let reply = orders[order.number]?.reply
+            guard reply != nil || orders.count < Self.orderLimit else { return .working }
+            orders[order.number, default: Order(askedAt: now)].askedAt = now
+            return reply
+        }
+        if let known { return give(known) }
+        self.thread.post {
+            let reply = self.reply(to: order)
+            self.orders.withLock { $0[order.number]?.reply = reply }
+            give(reply)
+        }
+    }
+
+    private func reply(to order: InspectionOrder) -> NodeReply {
+        do throws(ConnectorError) {
+            let source = try self.connectors.makeSource(order.request.applied(to: order.listing.input.settings))
+            let scan = TableScan(source, order.request.inspection, threadCount: 1) { [number = order.number] in
+                self.orders.withLock { $0[number].map { self.clock.now - $0.askedAt > Self.expiry } ?? true }
+            }
+            return .bytes(try scan.evidence(of: order.splits).bytes)
+        } catch {
+            return .unseen(error.message)
+        }
+    }
+}
+
+/// Collects the evidence for the types of files from the nodes that see them.
+struct SpreadInspection {
+    let input: FilePatterns
+    let workers: JobWorkers
+    let survey: FileSurvey
+
+    /// Implements ``SpreadSource/evidence(of:_:local:noting:)``.
+    func evidence(
+        of splits: [Split],
+        _ request: InspectionRequest,
+        local: TableScan,
+        noting note: (String) -> Void
+    ) throws(ConnectorError) -> TableEvidence? {
+        let own = self.workers.ownNode
+        let bySite = Dictionary(grouping: splits) { self.workers.nodes(seeing: $0.id) ?? [own] }
+        var evidence = TableEvidence()
+        for (nodes, splits) in bySite {
+            if nodes.contains(own) {
+                evidence.merge(try local.evidence(of: splits))
+                continue
+            }
+            for start in stride(from: 0, to: splits.count, by: FileViewer.pageCount) {
+                let order = InspectionOrder(
+                    number: SystemEntropy().next(),
+                    listing: FileListing(input: self.input, framing: .stream, targetBytes: .max),
+                    request: request,
+                    splits: Array(splits[start...].prefix(FileViewer.pageCount))
+                )
+                guard let page = try self.ask(nodes.sorted(), order, isCancelled: local.isCancelled) else {
+                    note(
+                        "types are inferred for each file separately and may differ, because node \(nodes.sorted().list) "
+                            + "runs an older version; name the types, as in :types {:price 'float}"
+                    )
+                    return nil
+                }
+                evidence.merge(page)
+            }
+        }
+        return evidence
+    }
+
+    /// Asks one node after the other, and returns nil if those that reply don't know the question.
+    private func ask(
+        _ nodes: [ReplicaID],
+        _ order: InspectionOrder,
+        isCancelled: @escaping @Sendable () -> Bool
+    ) throws(ConnectorError) -> TableEvidence? {
+        var hasOldNode = false
+        for node in nodes {
+            switch self.survey.inspect(order, on: node, isCancelled: isCancelled) {
+            case .bytes(let bytes): if let evidence = TableEvidence(bytes: bytes) { return evidence }
+            case .unseen(let reason): throw ConnectorError(.user, retry: .never, "node \(node) says: \(reason)")
+            case .problem: hasOldNode = true
+            default: if isCancelled() { throw TableScan.cancellation }
+            }
+        }
+        if hasOldNode { return nil }
+        let message =
+            "can't infer the types of '\(self.input.summary)': node \(nodes.list) has some of its files and does not reply; "
+            + "submit the job again"
+        throw ConnectorError(.external, retry: .never, message)
+    }
+}

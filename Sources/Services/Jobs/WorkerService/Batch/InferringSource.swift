@@ -1,0 +1,191 @@
+package import ConnectorKit
+internal import Engine
+package import JobPlan
+internal import Synchronization
+
+/// A source of CSV files with `:types 'infer`, which gives all of its splits the same column types.
+///
+/// The process that coordinates a batch job reads the files ahead and sends the evidence to its workers. Every other
+/// reader does that itself when it first asks for the place of a split.
+///
+/// Isolation: any thread; a lock is held while the files are read ahead, because every reader needs the result.
+package final class InferringSource: Source {
+    private struct State {
+        var isInferred = false
+
+        /// Nil if each resource has to show its own types.
+        var evidence: TableEvidence?
+        var schema: TableSchema?
+
+        /// The pipe whose first block was read ahead.
+        var opened: (resource: String, reader: ReplayingReader)?
+    }
+
+    private let source: any Source
+    private let request: InspectionRequest
+    private let threadCount: Int
+    private let state = Mutex(State())
+
+    private static let splitBytes: Int64 = 16 << 20
+
+    private init(_ source: any Source, request: InspectionRequest, threadCount: Int) {
+        self.source = source
+        self.request = request
+        self.threadCount = threadCount
+    }
+
+    /// Returns `source` itself unless `step` infers types and the source can be listed.
+    ///
+    /// `call` is needed only if other nodes may have to read some of the files.
+    package static func wrapping(
+        _ source: any Source,
+        of call: ConnectorSettings? = nil,
+        decodedBy step: DecodeStep,
+        threadCount: Int = 1
+    ) -> any Source {
+        guard let inspection = CSVInspection(step), !(source is any StreamSource) else { return source }
+        return InferringSource(source, request: InspectionRequest(inspection, of: call), threadCount: threadCount)
+    }
+
+    package var summary: String { self.source.summary }
+
+    package func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
+        try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes)
+    }
+
+    package func enumerateSplits(
+        framing: Framing,
+        targetBytes: Int64,
+        noting note: (String) -> Void
+    ) throws(ConnectorError) -> [Split] {
+        try self.source.enumerateSplits(framing: framing, targetBytes: targetBytes, noting: note)
+    }
+
+    package func missingInput() throws(ConnectorError) -> String? { try self.source.missingInput() }
+
+    package func sampleSplits() -> [Split] { self.source.sampleSplits() }
+
+    package func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
+        let opened = try self.state.withLock { state throws(ConnectorError) -> ReplayingReader? in
+            try self.inferOnDemand(&state)
+            return state.opened?.resource == split.resource ? state.opened.take()?.reader : nil
+        }
+        if let opened { return opened }
+        return try self.source.makeReader(for: split, framing: framing)
+    }
+
+    package func place(of split: Split) -> SplitPlace? {
+        guard var place = self.source.place(of: split) else { return nil }
+        let schema = self.state.withLock { state in
+            // A failure is repeated, and reported, when the split is opened.
+            try? self.inferOnDemand(&state)
+            return state.schema
+        }
+        place.schema = schema.map { SchemaReference($0) }
+        return place
+    }
+
+    /// Reads the splits ahead; `note` receives a warning if that is not possible.
+    package func infer(
+        _ splits: [Split],
+        isCancelled: @escaping @Sendable () -> Bool,
+        noting note: (String) -> Void
+    ) throws(ConnectorError) {
+        try self.state.withLock { state throws(ConnectorError) in
+            try self.infer(splits, &state, isCancelled: isCancelled, noting: note)
+        }
+    }
+
+    private func inferOnDemand(_ state: inout State) throws(ConnectorError) {
+        guard !state.isInferred else { return }
+        let framing = Framing.lines(lengthLimit: CompiledJob.lineBytesLimit)
+        let splits = try self.source.enumerateSplits(framing: framing, targetBytes: Self.splitBytes)
+        try self.infer(TableParts.withWholeTables(splits), &state, isCancelled: { false }, noting: { _ in })
+    }
+
+    private func infer(
+        _ splits: [Split],
+        _ state: inout State,
+        isCancelled: @escaping @Sendable () -> Bool,
+        noting note: (String) -> Void
+    ) throws(ConnectorError) {
+        let inspection = self.request.inspection
+        let isFile = { (split: Split) in self.source.place(of: split)?.isRepeatable == true }
+        let files = splits.filter(isFile)
+        let pipe = splits.first { self.source.place(of: $0)?.isRepeatable == false }
+        var evidence: TableEvidence?
+        if !files.isEmpty || pipe != nil && splits.count > 1 {
+            let scan = TableScan(self.source, inspection, threadCount: self.threadCount, isCancelled: isCancelled)
+            if let spread = self.source as? any SpreadSource {
+                evidence = try spread.evidence(of: files, self.request, local: scan, noting: note)
+            } else {
+                evidence = try scan.evidence(of: files)
+            }
+            // Opening a second pipe now could deadlock with a writer that fills one pipe after the other.
+            if let pipe {
+                let reader = try ReplayingReader(self.source.makeReader(for: pipe, framing: .stream))
+                var collector = CSVInspection.Collector(inspection, split: pipe, place: self.source.place(of: pipe))
+                _ = collector.add(reader.first)
+                evidence?.merge(collector.finish(isAtEnd: reader.first.count < reader.first.capacity))
+                state.opened = (pipe.resource, reader)
+            }
+        }
+        guard evidence?.exceedsLimit != true else {
+            let message =
+                "can't infer the types of '\(self.summary)': it has more than \(TableEvidence.columnLimit) columns; name "
+                + "the types that the program needs, as in :types {:price 'float}"
+            throw ConnectorError(.user, retry: .never, message)
+        }
+        self.adopt(evidence, &state)
+    }
+
+    private func adopt(_ evidence: TableEvidence?, _ state: inout State) {
+        state.isInferred = true
+        state.evidence = evidence
+        state.schema = evidence.map { self.request.inspection.schema(of: $0) }
+    }
+}
+
+extension InferringSource {
+    /// The evidence travels as a parameter that no program can name, so that workers of the previous release ignore it.
+    private static let parameterName = "\u{0}column-evidence"
+
+    /// Adds the evidence to what the workers of the job are told.
+    package func share(in description: inout JobDescription) {
+        guard let bytes = self.state.withLock({ $0.evidence })?.bytes else { return }
+        description.parameters[Self.parameterName] = String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))
+    }
+
+    /// Takes the evidence from the coordinator instead of reading the files, which this process may see only in part.
+    package func adoptEvidence(of description: JobDescription) {
+        let bytes = description.parameters[Self.parameterName]?.unicodeScalars.map {
+            UInt8(truncatingIfNeeded: $0.value)
+        }
+        self.state.withLock { self.adopt(bytes.flatMap { TableEvidence(bytes: $0) }, &$0) }
+    }
+}
+
+/// Delivers the first block of a pipe again after it has been inspected.
+///
+/// SAFETY: it is handed from the thread that inspected the pipe to the one that reads it, under the lock of the source.
+private final class ReplayingReader: SourceReader, @unchecked Sendable {
+    let first = SourceBlock(capacity: TableScan.blockBytes)
+    private let reader: any SourceReader
+    private var isReplayed = false
+
+    init(_ reader: any SourceReader) throws(ConnectorError) {
+        self.reader = reader
+        self.isReplayed = try reader.poll(into: self.first) == .end
+    }
+
+    func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
+        guard !self.isReplayed else { return try self.reader.poll(into: block) }
+        self.isReplayed = true
+        block.fill(with: unsafe Array(UnsafeRawBufferPointer(start: self.first.base, count: self.first.count)))
+        block.position = 0
+        block.consumedBytes = self.first.consumedBytes
+        return .block
+    }
+
+    func close() { self.reader.close() }
+}
