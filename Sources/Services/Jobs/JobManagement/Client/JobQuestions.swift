@@ -51,6 +51,7 @@ struct JobQuestions: Sendable {
             case .hasDirectory(let path): self.files.find(directory: path, give)
             case .files(let order, let start): self.files.list(order, from: start, give)
             case .check(let splits, let listing): self.files.check(splits, of: listing, give)
+            case .inspect(let order): self.files.inspector.inspect(order, give)
             case .results(let directory, let byteCount, let place):
                 self.files.read(directory, holding: byteCount, from: place, give)
             case let question: self.keeper.answer(question, give)

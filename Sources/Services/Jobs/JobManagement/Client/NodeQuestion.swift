@@ -49,6 +49,8 @@ enum NodeQuestion: Hashable {
     case load
     /// Which of the jobs that it manages are starting, and why.
     case startups
+    /// What the cells of these splits show about their types; asked again until the answer isn't ``NodeReply/working``.
+    case inspect(InspectionOrder)
 
     /// More would be in the way of others on the same connection.
     static let bytesLimit = 1 << 20
@@ -56,7 +58,7 @@ enum NodeQuestion: Hashable {
     private enum Tag: UInt8 {
         case list = 1
         case size, read, copy, keepOnly, progress, save, log, trace, slots, runs, files, check, results, find,
-            hasDirectory, history, load, startups
+            hasDirectory, history, load, startups, inspect
     }
 
     var bytes: [UInt8] {
@@ -98,6 +100,9 @@ enum NodeQuestion: Hashable {
             writer.write(job)
         case .load: writer.write(Tag.load.rawValue)
         case .startups: writer.write(Tag.startups.rawValue)
+        case .inspect(let order):
+            writer.write(Tag.inspect.rawValue)
+            order.write(to: &writer)
         case .slots: writer.write(Tag.slots.rawValue)
         case .runs: writer.write(Tag.runs.rawValue)
         case .files(let order, let start):
@@ -150,6 +155,7 @@ enum NodeQuestion: Hashable {
         case .history: self = .history(job: try reader.read())
         case .load: self = .load
         case .startups: self = .startups
+        case .inspect: self = .inspect(try InspectionOrder(from: &reader))
         case .slots: self = .slots
         case .runs: self = .runs
         case .files:

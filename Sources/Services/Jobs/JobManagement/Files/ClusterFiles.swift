@@ -1,11 +1,12 @@
 internal import ConnectorKit
 internal import CoreTypes
+internal import Engine
 internal import JobExecution
 internal import Platform
 internal import WorkerService
 
 /// The files that a batch job of a cluster reads: those of all nodes that may run its workers, each read where it is.
-struct ClusterFiles: Source {
+struct ClusterFiles: SpreadSource {
     private let input: FilePatterns
 
     /// As this node sees it.
@@ -49,6 +50,16 @@ struct ClusterFiles: Source {
     }
 
     func place(of split: Split) -> SplitPlace? { self.source.place(of: split) }
+
+    func evidence(
+        of splits: [Split],
+        _ request: InspectionRequest,
+        local: TableScan,
+        noting note: (String) -> Void
+    ) throws(ConnectorError) -> TableEvidence? {
+        try SpreadInspection(input: self.input, workers: self.workers, survey: self.survey)
+            .evidence(of: splits, request, local: local, noting: note)
+    }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         try self.enumerateSplits(framing: framing, targetBytes: targetBytes) { _ in }

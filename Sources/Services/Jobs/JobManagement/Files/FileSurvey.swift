@@ -136,6 +136,16 @@ package struct FileSurvey: Sendable {
         return nil
     }
 
+    /// Has a node read splits ahead, and returns nil if it doesn't reply.
+    func inspect(
+        _ order: InspectionOrder,
+        on node: ReplicaID,
+        isCancelled: @escaping @Sendable () -> Bool
+    ) -> NodeReply? {
+        let survey = FileSurvey(self.node) { self.isAwaited($0) && !isCancelled() }
+        return survey.ask(.inspect(order), of: [node], milliseconds: Self.listMilliseconds)[node]
+    }
+
     /// The nodes that see a directory as this one does: they see something there that nobody else can have made.
     func sharing(_ directory: String, among nodes: [ReplicaID]) -> Set<ReplicaID> {
         let path = "\(directory)/.weir-mark-\(String(SystemEntropy().next(), radix: 16))"

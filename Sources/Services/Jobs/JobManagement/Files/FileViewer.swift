@@ -32,6 +32,7 @@ final class FileViewer: Sendable {
     }
 
     private let connectors: any ConnectorResolver
+    let inspector: FileInspector
 
     /// For lists, which may take minutes to make.
     private let lister: WorkThread
@@ -53,11 +54,13 @@ final class FileViewer: Sendable {
 
     init(_ connectors: any ConnectorResolver) throws(EnvironmentError) {
         self.connectors = connectors
+        self.inspector = try FileInspector(connectors)
         self.lister = try WorkThread(name: "weir-lists")
         self.looker = try WorkThread(name: "weir-looks")
     }
 
     func close() {
+        self.inspector.close()
         self.lister.close()
         self.looker.close()
     }

@@ -79,7 +79,7 @@ final class StateKeeper: Sendable {
                 bytes.removeLast(count - (try result.get()))
                 return .bytes(bytes)
             case .copy, .keepOnly, .progress, .save, .log, .trace, .slots, .runs, .files, .check, .results,
-                .find, .hasDirectory, .history, .load, .startups:
+                .find, .hasDirectory, .history, .load, .startups, .inspect:
                 return .problem("it isn't about a file")
             }
         } catch {

@@ -111,6 +111,11 @@ final class JobWorkers: WorkerLauncher {
         }
     }
 
+    /// The nodes that see the file of a split; nil until the input is listed.
+    func nodes(seeing split: SplitID) -> Set<ReplicaID>? {
+        self.state.withLock { $0.input.map { $0.sites[$0.site(of: split.rawValue)] } }
+    }
+
     func launch(
         _ worker: WorkerID,
         manager: ManagerAddress,
