@@ -143,6 +143,7 @@ final class ProgramContext: Sendable {
         let standard = min(MachineLimits().memoryBytes, part)
         var limits = self.machineLimits(memoryBytes: standard)
         limits.jobData = self.jobDataAccess()
+        limits.warnings = DataWarnings()
         return limits
     }
 
@@ -219,11 +220,16 @@ final class ProgramContext: Sendable {
         let note: @Sendable (String) -> Void = { [observer] in
             observer.log(.warning, "job \(definition.name): \($0)")
         }
+        compiled.warnings?.deliver(to: note)
+        let inferring = { (source: any Source) in
+            let call = definition.input.settings(overwriting: false)
+            return InferringSource.wrapping(source, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
+        }
         guard let processCount = self.options.settings.workerCount else {
             return LocalJob(
                 id: id,
                 job: compiled,
-                endpoints: endpoints,
+                endpoints: endpoints.reading(inferring(endpoints.source)),
                 source: self.source,
                 threadCount: self.threadCount,
                 trace: self.options.trace,
@@ -257,7 +263,7 @@ final class ProgramContext: Sendable {
         return DistributedJob(
             id: id,
             job: compiled,
-            endpoints: input.map { endpoints.reading($0.source) } ?? endpoints,
+            endpoints: endpoints.reading(inferring(input?.source ?? endpoints.source)),
             description: description,
             settings: settings,
             launcher: (input?.launcher ?? self.options.cluster?.launcher)?.tellingAllEnds

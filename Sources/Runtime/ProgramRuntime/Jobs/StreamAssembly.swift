@@ -41,7 +41,12 @@ struct StreamAssembly {
         var parts: [StreamSources.Part] = []
         for source in stream.sources {
             do {
-                let made = try self.connectors.makeSource(source.call.settings(overwriting: false))
+                var made = try self.connectors.makeSource(source.call.settings(overwriting: false))
+                made = (made as? any PipeSource)?.pipeStream ?? made
+                if case .csv = stream.settings.format {
+                    let step = StreamPlan(stream, options: PlanOptions(parallelism: 1)).decode
+                    made = InferringSource.wrapping(made, decodedBy: step)
+                }
                 parts.append(StreamSources.Part(name: source.name, source: made))
             } catch {
                 throw EvaluationError(.host(message: error.message), at: source.call.range)
@@ -52,13 +57,13 @@ struct StreamAssembly {
 
     /// What functions of a batch job look up in; `processCount`: of those that share its memory.
     func tables(of job: CompiledJob, processCount: Int) throws(EvaluationError) -> JobTables? {
-        let tables = try self.tables(job.tables)
+        let tables = try self.tables(job.tables, warnings: job.warnings)
         guard !tables.isEmpty else { return nil }
         return JobTables(tables, bytesLimit: job.graph.memory.lookupBytes / Int64(max(processCount, 1)))
     }
 
     /// What tables are read from.
-    func tables(_ calls: [ConnectorCall]) throws(EvaluationError) -> [TableSource] {
+    func tables(_ calls: [ConnectorCall], warnings: DataWarnings? = nil) throws(EvaluationError) -> [TableSource] {
         var tables: [TableSource] = []
         for call in calls {
             guard call.name == TableDefinition.constructor else {
@@ -67,8 +72,9 @@ struct StreamAssembly {
             }
             do {
                 let definition = try TableDefinition(call)
-                let source = try self.connectors.makeSource(definition.source.settings(overwriting: false))
-                tables.append(TableSource(definition, source: source))
+                let made = try self.connectors.makeSource(definition.source.settings(overwriting: false))
+                let source = InferringSource.wrapping(made, decodedBy: DecodeStep(format: definition.format))
+                tables.append(TableSource(definition, source: source, warnings: warnings))
             } catch let error as ConnectorError {
                 throw EvaluationError(.host(message: error.message), at: call.range)
             } catch let error as JobDefinitionError {

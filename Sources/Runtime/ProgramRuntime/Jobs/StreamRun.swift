@@ -33,6 +33,7 @@ extension ProgramContext {
         }
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
         let limits = self.recordLimits(memoryBytes: memoryBytes)
+        limits.warnings?.deliver(to: self.warn(of: stream))
         let parallelism = try self.parallelism(of: stream)
         // A restart with another order would repeat the increments of eventually consistent data.
         let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual
@@ -90,7 +91,10 @@ extension ProgramContext {
         note: String? = nil
     ) throws(EvaluationError) -> StreamJob {
         var endpoints = endpoints
-        endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(compiled.tables)
+        endpoints.tables = try StreamAssembly(connectors: self.connectors).tables(
+            compiled.tables,
+            warnings: compiled.warnings
+        )
         var distribution = distribution
         distribution?.settings.life = life
         var options = try self.streamOptions(stream, resumes: self.options.streaming.resumes || life > 1)

@@ -72,8 +72,10 @@ package struct WorkerProgram: Sendable {
         let input = try self.connectors.makeSource(definition.input.settings(overwriting: false))
         let text = FailureText(source: source, sight: RecordExcerpt([input]))
         let job = try CompiledJob(planned.graph, limits: MachineLimits(description), source: source)
+        let typed = InferringSource.wrapping(input, decodedBy: job.decode)
+        (typed as? InferringSource)?.adoptEvidence(of: description)
         var endpoints = WorkerEndpoints(
-            source: input,
+            source: typed,
             sink: output.sink,
             deadLetters: deadLetters?.sink,
             spill: DiskSpillStore(disk: LocalDisk(), directory: description.spillDirectory)
@@ -170,6 +172,7 @@ extension PlanOptions {
 extension MachineLimits {
     fileprivate init(_ description: JobDescription) {
         self.init(steps: description.recordSteps, memoryBytes: description.recordMemoryBytes)
+        self.warnings = DataWarnings()
         self.timeZones = TimeZones(data: description.timeZones)
         self.jobData = JobDataAccess { .success(RemoteEventualStore.ofParent) }
     }

@@ -110,7 +110,7 @@ package struct JobSimulation {
         let output = KeptSink(insteadOf: self.endpoints.sink.summary)
         let deadLetters = self.endpoints.deadLetters.map { KeptSink(insteadOf: $0.summary) }
         var endpoints = WorkerEndpoints(
-            source: SplitSource(self.endpoints.source),
+            source: InferringSource.wrapping(SplitSource(self.endpoints.source), decodedBy: self.job.decode),
             sink: output,
             deadLetters: deadLetters,
             spill: self.context.makeSpillStore()

@@ -23,7 +23,8 @@ struct JobEnds: Sendable {
 
     /// `places`: The workers that can read a split; nil: all.
     func listSplits(
-        places: (SplitID) -> Set<Int>? = { _ in nil }
+        places: (SplitID) -> Set<Int>? = { _ in nil },
+        isCancelled: @escaping @Sendable () -> Bool = { false }
     ) -> (splits: ListedSplits, input: BatchCoordinator.Input) {
         do {
             let listed = try self.endpoints.source.enumerateSplits(
@@ -32,6 +33,7 @@ struct JobEnds: Sendable {
                 noting: self.note
             )
             let splits = self.job.tableParts == nil ? listed : TableParts.withWholeTables(listed)
+            try (self.endpoints.source as? InferringSource)?.infer(splits, isCancelled: isCancelled, noting: self.note)
             let descriptors = splits.map { split in
                 SplitDescriptor(id: split.id, weightBytes: max(split.weightBytes, 0), places: places(split.id))
             }

@@ -75,7 +75,9 @@ package final class LocalJob: Sendable {
             state.worker = worker
             state.spans = JobSpans(self.job.graph.name, under: self.trace)
         }
-        let (splits, input) = self.ends.listSplits()
+        let (splits, input) = self.ends.listSplits(isCancelled: {
+            self.state.withLock { $0.coordinator.state.isTerminal }
+        })
         self.state.withLock { $0.splits = splits }
         self.report(input)
         while true {

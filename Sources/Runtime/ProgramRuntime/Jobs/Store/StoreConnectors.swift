@@ -4,6 +4,7 @@ internal import DataService
 internal import Engine
 internal import FluentSyntax
 internal import JobPlan
+internal import JobsCore
 internal import Synchronization
 internal import WorkerService
 
@@ -20,6 +21,9 @@ struct StoreConnectors: ConnectorResolver {
 
     /// Whether streams take checkpoints.
     var hasCheckpoints = false
+
+    /// Whether jobs run entirely in this process, so that their paths may name pipes.
+    var readsPipes = false
 
     /// The job of a cluster that evaluates the program, if another run may repeat its batch jobs.
     var repeatedJob: (job: UInt64, epoch: UInt64)?
@@ -44,7 +48,9 @@ struct StoreConnectors: ConnectorResolver {
         case Self.changesName:
             if let problem = call.text("problem") { throw ConnectorError(.user, retry: .never, problem) }
             origin = .changes(limitBytes: Int(call.integer("retain") ?? StoreConnector.retainedBytesDefault))
-        default: return try self.base.makeSource(call)
+        default:
+            let source = try self.base.makeSource(call)
+            return self.readsPipes ? (source as? any PipeSource)?.readingPipes ?? source : source
         }
         return StoreSource(origin, call, in: self.store, hasCheckpoints: self.hasCheckpoints)
     }
@@ -136,6 +142,7 @@ extension ProgramContext {
             definedIn: self.program,
             isAlone: self.hasOwnData && self.options.jobData == nil
         )
+        connectors.readsPipes = self.options.cluster == nil && self.options.settings.workerCount == nil
         connectors.spill = self.makeSpillStore()
         connectors.hasCheckpoints = self.options.streaming.stateDirectory != nil
         guard !self.program.hasEventHandlers else { return connectors }

@@ -81,6 +81,7 @@ extension DistributedJob {
         let isRight = self.state.withLock { $0.take(message, from: worker) }
         switch message {
         case .refused(let reason): self.drop(worker, because: "can't run the job: \(reason)", cause: .permanent)
+        case .note(let text) where self.job.warnings?.accept(note: text) == true: break
         case .note(let text): self.ends.note("worker \(worker.place): \(text)")
         case .output(_, let result): self.complete(result, of: worker)
         default: break

@@ -121,7 +121,10 @@ package final class DistributedJob: Sendable {
     /// Runs the job to its end.
     package func run() -> JobSummary {
         self.state.withLock { $0.spans = JobSpans(self.job.graph.name, under: self.trace) }
-        let (splits, input) = self.ends.listSplits(places: self.settings.places)
+        let (splits, input) = self.ends.listSplits(
+            places: self.settings.places,
+            isCancelled: { self.state.withLock { $0.coordinator.state.isTerminal } }
+        )
         self.state.withLock { $0.splits = splits }
         self.step(input)
         var lookedAt: Int64 = 0
@@ -191,6 +194,7 @@ package final class DistributedJob: Sendable {
         var description = self.description
         description.sinkTicket = self.output.ticket
         description.deadLetterTicket = self.deadLetters?.ticket
+        (self.ends.endpoints.source as? InferringSource)?.share(in: &description)
         description.outputKey = description.outputKey(reading: splits.inOrder)
         do {
             description.outputDirectory = try self.makeOutputDirectory()

@@ -1,3 +1,4 @@
+internal import Engine
 internal import JobsCore
 internal import Platform
 internal import Synchronization
@@ -49,7 +50,9 @@ extension StreamJob {
                 },
                 lose: { self.lose($0) },
                 fail: { self.fail($0) },
-                note: distribution.note
+                note: { [note = distribution.note] in
+                    if self.stream.warnings?.accept(note: $0) != true { note($0) }
+                }
             )
         )
     }

@@ -138,7 +138,8 @@ private final class RecordStarts: Sendable {
         let reader = try self.source.makeReader(for: Split.part(of: resource, from: 0, to: nil), framing: .stream)
         defer { reader.close() }
         _ = try reader.poll(into: block)
-        let beginning = self.parts.beginning(in: block)
+        let place = self.source.place(of: Split.part(of: resource, from: 0, to: nil))
+        let beginning = self.parts.beginning(in: block, place: place)
         return Table(beginning: beginning, starts: beginning.firstRecord.map { [$0] } ?? [])
     }
 

@@ -12,8 +12,8 @@ package struct TableSource: Sendable {
 
     private let origin: Origin
 
-    package init(_ definition: TableDefinition, source: any Source) {
-        self.origin = .records(RecordTable(definition: definition, source: source))
+    package init(_ definition: TableDefinition, source: any Source, warnings: DataWarnings? = nil) {
+        self.origin = .records(RecordTable(definition: definition, source: source, warnings: warnings))
     }
 
     /// A distributed map, whose cache may take the given number of bytes.
@@ -45,6 +45,7 @@ package struct TableSource: Sendable {
 private struct RecordTable: Sendable {
     let definition: TableDefinition
     let source: any Source
+    let warnings: DataWarnings?
 
     private static let blockBytes = 256 << 10
     private static let lineBytesLimit = 16 << 20
@@ -64,7 +65,7 @@ private struct RecordTable: Sendable {
 
     fileprivate func read(bytesLimit: Int64) throws(ConnectorError) -> LookupTable {
         let limit = Int(clamping: self.definition.memoryBytes ?? bytesLimit)
-        var builder = LookupTableBuilder(self.definition, bytesLimit: limit)
+        var builder = LookupTableBuilder(self.definition, bytesLimit: limit, warnings: self.warnings)
         if let source = self.source as? any StreamSource {
             try self.read(source, into: &builder)
             return builder.finish()
@@ -84,6 +85,7 @@ private struct RecordTable: Sendable {
     ) throws(ConnectorError) {
         let reader = try self.records.makeReader(for: split, framing: self.framing)
         defer { reader.close() }
+        builder.beginSplit(at: self.source.place(of: split))
         while try reader.poll(into: block) == .block {
             try self.add(&builder) { builder throws(LookupTableError) in try builder.add(block, of: split) }
         }

@@ -203,6 +203,7 @@ package final class WorkerSession: Sendable {
             var found: [StoredOutput] = []
             switch try prepare(description) {
             case .job(var prepared):
+                prepared.job.warnings?.forward { [weak self] in self?.send(.note($0)) }
                 if description.sinkTicket == nil { prepared.relaysOutput = true }
                 prepared.endpoints = self.relaying(prepared)
                 found = prepared.job.graph.stages.count > 1 ? prepared.outputs.find() : []
@@ -211,6 +212,7 @@ package final class WorkerSession: Sendable {
                     state.regions = WorkerRegions(prepared, threadCount: prepared.threadCount, manager: link)
                 }
             case .stream(let prepared):
+                prepared.stream.warnings?.forward { [weak self] in self?.send(.note($0)) }
                 let member = try self.makeMember(prepared)
                 self.state.withLock { $0.member = member }
             }
