@@ -1,0 +1,471 @@
+"""Type inference, warnings about input formats, encodings, pipes and CSV output."""
+import contextlib
+import gzip
+import json
+import lzma
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import tempfile
+import threading
+import unittest
+import zlib
+
+import harness
+import nodes
+import serving
+
+SUM = ":reduce (lambda (key values) (emit key (sum values)))"
+MAX = ":reduce (lambda (key values) (emit key (max values)))"
+INFER = ":header true :types 'infer"
+# More than the 64 KiB that decide about a pipe.
+FILLER = "a,2\n" * 20_000
+
+
+def job(source, emitted="(get row :k) (get row :v)", rest="", output="(stdout)"):
+    return f"(define-mapreduce j :input {source} :output {output} :map (lambda (row) (emit {emitted})) {rest})"
+
+
+def table(options=":header true", path="in.csv"):
+    return f'(distributed-files "{path}" :format \'csv {options})'
+
+
+def stream(source, aggregate, output="(stdout)"):
+    return (f'(define-stream-processor s :source {source} :time (lambda (e) 0) :sink {output} '
+            f'(window (tumbling-window "1 min") (group-by :k (aggregate :r {aggregate}))))')
+
+
+class Formats(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+
+    def write(self, name, content):
+        path = self.directory / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content if isinstance(content, bytes) else content.encode())
+
+    def weir(self, program, *options, piped=""):
+        self.write("job.fl", program)
+        done = subprocess.run([harness.WEIR, "run", "job.fl", *options], cwd=self.directory, input=piped.encode(),
+                              capture_output=True, timeout=60)
+        done.output, done.said = done.stdout.decode(), done.stderr.decode()
+        done.lines = sorted(done.output.split("\n")[:-1])
+        done.warnings = [line for line in done.said.splitlines() if line.startswith("warning")]
+        return done
+
+    def expect(self, done, lines, *warning):
+        """The job succeeds with these lines, and with one warning that has all the words or else with none."""
+        self.assertEqual(done.returncode, 0, done.said)
+        self.assertEqual(done.lines, sorted(lines))
+        self.assertEqual(len(done.warnings), 1 if warning else 0, done.said)
+        for words in warning:
+            self.assertIn(words, done.warnings[0])
+
+    def expect_error(self, done, *words):
+        self.assertNotEqual(done.returncode, 0, done.said)
+        for text in words:
+            self.assertIn(text, done.said)
+
+    def fifo(self, *contents):
+        """Makes a FIFO for each content; one writer fills them one after the other."""
+        paths = [self.directory / f"pipe{index}" for index in range(len(contents))]
+        for path in paths:
+            os.mkfifo(path)
+
+        def fill():
+            for path, content in zip(paths, contents):
+                with contextlib.suppress(BrokenPipeError):
+                    path.write_bytes(content if isinstance(content, bytes) else content.encode())
+
+        threading.Thread(target=fill, daemon=True).start()
+
+
+class Inference(Formats):
+    def types(self, *cells):
+        self.write("in.csv", "k,v\n" + "".join(f'{index},"{cell}"\n' for index, cell in enumerate(cells)))
+        done = self.weir(job(table(INFER), output="(stdout :format 'json)"))
+        self.assertEqual(done.returncode, 0, done.said)
+        return [json.loads(line)["value"] for line in done.lines]
+
+    def test_a_column_has_one_type_in_all_files(self):
+        self.write("in/a.csv", "k,v\n10115,6\n80331,1\n")
+        self.write("in/b.csv.gz", gzip.compress(b"v,k\n10,10115\n0.5,01067\n"))
+        for options in ([], ["--processes", "2"]):
+            done = self.weir(job(table(INFER, "in"), rest=SUM), *options)
+            self.expect(done, ["01067\t0.5", "10115\t16.0", "80331\t1.0"], "'k'", "'01067'", "b.csv.gz")
+
+    def test_a_stream_has_one_type_in_all_files(self):
+        self.write("in/a.csv", "k,v\n7,1\n7,1\n")
+        self.write("in/b.csv", "k,v\n7,2\nx,4\n")
+        for options in ([], ["--processes", "2"]):
+            done = self.weir(stream(table(INFER, "in"), "(sum :v)"), *options)
+            self.assertEqual({row["k"]: row["r"] for row in map(json.loads, done.lines)}, {"7": 4, "x": 4}, done.said)
+            self.assertEqual(len(done.warnings), 1, done.said)
+
+    def test_a_lookup_table_has_one_type_in_all_files(self):
+        self.write("t/a.csv", "id,n\na,1\n")
+        self.write("t/b.csv", "id,n\nb,1.5\n")
+        self.write("in.csv", "k\na\n")
+        program = f"(define t (table {table(INFER, 't')} :key :id))" + job(table(), "1 (get (lookup t (get row :k)) :n)")
+        self.expect(self.weir(program), ["1\t1.0"])
+
+    def test_a_column_that_is_empty_in_one_file_has_the_type_of_the_others(self):
+        self.write("in/a.csv", "k,v\na,\nb,NA\n")
+        self.write("in/b.csv", "k,v\nc,3\n")
+        self.expect(self.weir(job(table(INFER, "in"), "(get row :k) (nil? (get row :v))")), ["a\ttrue", "b\ttrue", "c\tfalse"])
+
+    def test_a_late_cell_decides_the_type_of_a_file(self):
+        self.write("in.csv", "k,v\n" + FILLER + "b,2.5\n")
+        self.expect(self.weir(job(table(INFER), rest=SUM)), ["a\t40000.0", "b\t2.5"])
+
+    def test_cells_that_a_number_would_change_make_a_column_text(self):
+        for cells in (["+4930555011", "7"], ["007", "7"], ["0.12345678901234567891", "1.5"], ["9007199254740993", "1.5"],
+                      ["1" * 40, "7"]):
+            self.assertEqual(self.types(*cells), cells)
+
+    def test_trailing_zeros_and_separators_stay_numeric(self):
+        self.assertEqual(self.types("1.10", "2.500000000000000000000", "1,234.5", "1.234e3"), [1.1, 2.5, 1234.5, 1234.0])
+
+    def test_files_with_different_separators_keep_their_decimal_separators(self):
+        self.write("in/de.csv", "k;v\na;1,5\na;1.000\n")
+        self.write("in/us.csv", "k,v\nb,1.5\nb,1.000\n")
+        self.expect(self.weir(job(table(INFER, "in"), rest=SUM)), ["a\t1001.5", "b\t2.5"])
+
+    def test_one_file_shows_the_decimal_separator_of_another(self):
+        self.write("in/a.csv", "k;v\na;1.250\n")
+        self.write("in/b.csv", "k;v\na;0,5\n")
+        self.expect(self.weir(job(table(INFER, "in"), rest=SUM)), ["a\t1250.5"])
+
+    def test_a_later_fraction_in_a_pipe_is_a_float(self):
+        done = self.weir(job(f"(stdin :format 'csv {INFER})", rest=SUM), piped="k,v\n" + FILLER + "b,2.5\n")
+        self.expect(done, ["a\t40000", "b\t2.5"])
+
+    def test_later_text_in_a_pipe_is_an_error_that_names_the_column(self):
+        for cell in ("x", "007"):
+            done = self.weir(job(f"(stdin :format 'csv {INFER})", rest=SUM), piped=f"k,v\n{FILLER}b,{cell}\n")
+            self.expect_error(done, f"'{cell}' in the column 'v'")
+
+    def test_a_column_that_the_program_does_not_read_causes_no_warning(self):
+        self.write("in.csv", "k,v,w\na,1,1\na,2,2\na,3,x\n")
+        self.expect(self.weir(job(table(INFER), rest=SUM)), ["a\t6"])
+
+
+class Layout(Formats):
+    def test_blanks_after_separators_are_dropped_beside_quoted_commas(self):
+        self.write("in.csv", 'id, v, k\n1, "Lee, Ann", Rome\n2, Bob, Oslo\n')
+        self.expect(self.weir(job(table())), ["Oslo\tBob", "Rome\tLee, Ann"])
+
+    def test_a_repeated_header_is_skipped_with_a_warning(self):
+        for mark in ("", "\ufeff"):
+            done = self.weir(job(f"(stdin :format 'csv {INFER})", rest=SUM), piped=f"{mark}k,v\na,1\n{mark}k,v\na,2\n")
+            self.expect(done, ["a\t3"], "header is repeated")
+
+    def test_a_header_in_another_order_is_reported(self):
+        self.write("in.csv", "k,v\na,1\nv,k\n")
+        self.expect(self.weir(job(table())), ["a\t1", "v\tk"], "column names")
+
+    def test_a_record_that_equals_a_header_of_numbers_is_kept(self):
+        self.write("in.csv", "0,1\n0,1\n")
+        self.expect(self.weir(job(table(), '(get row "0") (get row "1")')), ["0\t1"])
+
+    def test_a_last_line_of_totals_is_reported(self):
+        self.write("in.csv", 'id,k,v\n1,a,5\n"Grand Total",,5\n,,\n')
+        self.expect(self.weir(job(table())), ["a\t5", "\t5"], "Grand Total")
+
+    def test_swallowed_lines_are_reported_far_into_a_file_with_tabs(self):
+        self.write("in.csv", "k\tv\n" + FILLER.replace(",", "\t") + 'b\t"x\nb\ty"\n' + "a\t2\n" * 50)
+        self.expect(self.weir(job(table(), "(get row :k) 1", SUM)), ["a\t20050", "b\t1"], ":quote false")
+
+    def test_a_quoted_field_of_several_lines_is_no_reason_for_a_warning(self):
+        self.write("in.csv", 'k\tv\na\t"x\ny"\n')
+        self.expect(self.weir(job(table())), ["a\tx\\ny"])
+
+    def test_a_quote_in_a_field_does_not_join_the_lines_of_a_stream(self):
+        for options, cell in (("", '12"'), (":quote false", '"Til')):
+            done = self.weir(stream(f"(stdin :format 'csv :header true {options})", "(count)"), piped=f"k,v\na,{cell}\na,x\na,y\n")
+            self.assertEqual(json.loads(done.output)["r"], 3, done.said)
+
+    def test_folders_provide_columns_that_the_header_lacks(self):
+        self.write("in/k=7/a.csv", "v\n1\n")
+        self.write("in/k=__HIVE_DEFAULT_PARTITION__/a.csv", "v\n2\n")
+        source = table(":header true :folders true :types {:k 'integer}", "in")
+        self.expect(self.weir(job(source, "(get row :v) (+ 1 (or (get row :k) 0))")), ["1\t8", "2\t1"])
+
+
+class Extremes(Formats):
+    SOURCE = "(distributed-files \"in.json\" :format 'json)"
+
+    def prices(self, *values):
+        self.write("in.json", "".join(json.dumps({"k": "a", "price": value}) + "\n" for value in values))
+
+    def test_max_over_numeric_strings_names_the_field(self):
+        self.prices("24.5", "120", "9.5")
+        for rest in (MAX, ":combiner max " + MAX, ":reduce (lambda (key values) (emit key (apply max (sort values))))"):
+            done = self.weir(job(self.SOURCE, "(get row :k) (get row :price)", rest))
+            self.expect(done, ["a\t9.5"], "'price'", "parse-float")
+
+    def test_worker_processes_warn_once(self):
+        self.write("in.json", "".join(f'{{"k": {key}, "price": "5"}}\n' for key in range(20)))
+        done = self.weir(job(self.SOURCE, "(get row :k) (get row :price)", MAX), "--processes", "2")
+        self.expect(done, [f"{key}\t5" for key in range(20)], "'price'")
+
+    def test_min_in_a_window_names_the_field(self):
+        self.prices("24.5", "120")
+        done = self.weir(stream(self.SOURCE, "(min :price)"))
+        self.expect(done, done.lines, "min compares", "'price'")
+
+    def test_dates_and_padded_numbers_cause_no_warning(self):
+        for values in (["2024-03-01", "2024-11-02"], ["007", "012"]):
+            self.prices(*values)
+            self.expect(self.weir(job(self.SOURCE, "(get row :k) (get row :price)", MAX)), [f"a\t{values[1]}"])
+
+    def test_the_suggested_conversion_works(self):
+        self.prices("24.5", "120", "9.5")
+        self.expect(self.weir(job(self.SOURCE, "(get row :k) (parse-float (get row :price))", MAX)), ["a\t120.0"])
+
+
+class Advice(Formats):
+    """Each test takes an option from a message, adds it to the program, and expects the right result."""
+
+    TYPES = r":types \{[^}]*\}"
+
+    def follow(self, content, options, pattern, lines, emitted="(get row :k) (get row :v)", rest="", choice=0, is_piped=False):
+        self.write("in.csv", content)
+
+        def run(options, rest):
+            source = f"(stdin :format 'csv {options})" if is_piped else table(options)
+            return self.weir(job(source, emitted, rest), piped=content if is_piped else "")
+
+        said = run(options, rest).said
+        found = re.findall(pattern, said)
+        self.assertTrue(found, said)
+        advice = found[choice]
+        if ":on-error 'skip" in advice:
+            advice, rest = advice.replace(":on-error 'skip", "").removesuffix(" and "), rest + " :on-error 'skip"
+        if advice.startswith(":types"):
+            options = re.sub(r":types ('infer|\{[^}]*\})", "", options)
+        done = run(f"{options} {advice}", rest)
+        self.assertEqual((done.returncode, done.lines), (0, sorted(lines)), done.said)
+        self.assertNotIn(found[choice], done.said)
+
+    def test_an_odd_cell(self):
+        content = "k,unit price,v\na,24.5,1\na,120,2\na,#DIV/0!,3\n"
+        self.follow(content, INFER, self.TYPES + " and :on-error 'skip", ["a\t240.0"],
+                    '(get row :k) (* (get row "unit price") (get row :v))', MAX)
+        self.follow(content, INFER, self.TYPES, ["24.5\t2", "120\t3", "#DIV/0!\t4"], '(get row "unit price") (+ 1 (get row :v))',
+                    choice=1)
+
+    def test_an_odd_cell_without_a_header(self):
+        self.follow("a,1\na,2\na,x\n", ":types 'infer", self.TYPES + " and :on-error 'skip", ["a\t3"], "(first row) (last row)", SUM)
+
+    def test_a_leading_zero(self):
+        self.follow("k,v\n07,1\n7,2\n", INFER, self.TYPES, ["07\t1", "7\t2"], rest=SUM)
+        self.follow("k,v\n07,1\n7,2\n", INFER, self.TYPES, ["7\t3"], rest=SUM, choice=1)
+
+    def test_too_many_digits(self):
+        self.follow("k,v\na,0.50000000000000000001\na,1.5\n", INFER, self.TYPES, ["a\t2.0"], rest=SUM, choice=1)
+
+    def test_a_point_that_may_separate_thousands(self):
+        for types, total in (("'infer", "2230"), ("{:v 'float}", "2230.0")):
+            self.follow("k;v\na;1.250\na;980\n", f":header true :types {types}", ':decimal ","', [f"a\t{total}"], rest=SUM)
+        self.follow("k;v\na;1.250\na;980\n", INFER, r':decimal "\."', ["a\t981.25"], rest=SUM)
+
+    def test_a_comma_that_may_separate_thousands(self):
+        for types in ("'infer", "{:v 'integer}"):
+            self.follow('k,v\na,"1,250"\na,980\n', f":header true :types {types}", r':decimal "\."', ["a\t2230"], rest=SUM)
+
+    def test_both_decimal_separators(self):
+        self.follow("k;v\na;1,5\nb;1.5\n", INFER, self.TYPES, ["a\t1,5", "b\t1.5"])
+
+    def test_a_fraction_in_an_integer_column(self):
+        self.follow("k,v\na,1\na,2.5\n", ":header true :types {:v 'integer}", self.TYPES, ["a\t3.5"], rest=SUM)
+
+    def test_text_in_a_numeric_column(self):
+        options = ":header true :types {:v 'float}"
+        self.follow("k,v\na,1\na,x\n", options, ":on-error 'skip", ["a\t1.0"], rest=SUM)
+        self.follow("k,v\na,1\na,x\n", options, self.TYPES, ["a\t1", "a\tx"])
+
+    def test_later_text_in_a_pipe(self):
+        self.follow(f"k,v\n{FILLER}a,x\n", INFER, ":on-error 'skip", ["a\t40000"], rest=SUM, is_piped=True)
+
+    def test_a_later_ambiguous_number_in_a_pipe(self):
+        content = f"k,v\n{FILLER}a,1.250\n".replace(",", ";")
+        self.follow(content, INFER, ':decimal ","', ["a\t41250"], rest=SUM, is_piped=True)
+
+    def test_two_possible_separators(self):
+        self.follow("Kiel;4712;7,25\nKiel;4714;9,99\n", "", ':separator ";"', ["Kiel\t2"], "(first row) 1", SUM)
+
+    def test_an_unusual_separator(self):
+        self.follow("k:v\na:1\n", ":header true", ':separator ":"', ["a\t1"])
+
+    def test_quotes_that_are_characters(self):
+        for titles in (['"Fog" over', "x"], ['"Til', "x"], ['"Til', '12"']):
+            lines = [f"{index}\t{title}" for index, title in enumerate(titles + ["long enough for the fast path" * 3])]
+            self.follow("k\tv\n" + "\n".join(lines) + "\n", ":header true", ":quote false", lines)
+
+    def test_a_late_backslash_before_a_quote(self):
+        self.follow(f'k,v\n{FILLER}b,"x\\"y"\n', ":header true", r':escape "\\\\"', ["a\t20000", "b\t1"], "(get row :k) 1", SUM)
+
+    def test_short_rows(self):
+        self.follow("k,v\na,1\nb\n", ":header true", ":short-rows true", ["a\t1", "b\t1"], "(get row :k) 1")
+
+    def test_a_title(self):
+        self.follow("Sales, March\nk,v,w\na,1,2\nb,1,2\n", ":header true", r":skip \d+", ["3\t2"], "(count row) 1", SUM)
+
+    def test_another_encoding(self):
+        self.write("in.csv", "k,v\nKöln,1\n".encode("cp1252"))
+        said = self.weir(job(table(), "1 1")).said
+        self.expect(self.weir(job(table(":header true " + re.search(r':encoding "[^"]+"', said)[0]))), ["Köln\t1"])
+
+    def test_a_missing_column(self):
+        self.write("in.csv", "k\na\n")
+        said = self.weir(job(table(), '(get row :k) (nil? (get row "unit price"))')).said
+        self.expect(self.weir(job(table(), "(get row :k) (nil? %s)" % re.search(r"\(get row [^)]* nil\)", said)[0])), ["a\ttrue"])
+
+    def test_types_without_a_header(self):
+        self.follow("a,1\na,2\n", ":types {:price 'float}", r":types \{:column[^}]*\}", ["a\t3.0"], "(first row) (last row)", SUM)
+
+    def test_types_of_messages(self):
+        said = self.weir(stream(f"(stdin :format 'csv {INFER})", "(sum :price)"), piped="k,price\na,1\n").said
+        source = f"(stdin :format 'csv :header true {re.search(self.TYPES, said)[0]})"
+        self.assertEqual(json.loads(self.weir(stream(source, "(sum :price)"), piped="k,price\na,1\n").output)["r"], 1)
+
+    def test_commands_that_unpack(self):
+        text = b"".join(b"%d\n" % number for number in range(500))
+        files = [zlib.compress(text), zlib.compress(text, 2), gzip.compress(gzip.compress(text))]
+        if shutil.which("lz4"):
+            files.append(subprocess.run(["lz4", "-l"], input=text, capture_output=True, check=True).stdout)
+        for content in files:
+            self.write("packed", content)
+            done = self.weir(job('(distributed-files "packed")', "1 1", SUM))
+            self.expect_error(done, "compressed")
+            subprocess.run(re.search("`(.*)`", done.said)[1], shell=True, cwd=self.directory, check=True)
+            self.expect(self.weir(job('(distributed-files "unpacked")', "1 1", SUM)), ["1\t500"])
+
+
+class Bytes(Formats):
+    def read(self, content, encoding=None):
+        self.write("in", content)
+        option = f':encoding "{encoding}"' if encoding else ""
+        done = self.weir(job(f'(distributed-files "in" {option})', "1 row", output="(stdout :format 'json)"))
+        self.assertEqual(done.returncode, 0, done.said)
+        return [json.loads(line)["value"] for line in done.output.split("\n")[:-1]]
+
+    def test_characters_of_a_vendor_are_read(self):
+        self.assertEqual(self.read(b"one \xa2\xe8\ntwo \xa2\xe8", "euc-kr"), ["one ㉾", "two ㉾"])
+        self.assertEqual(self.read(b"\xad\xa1" + "東京都".encode("euc-jp"), "euc-jp"), ["①東京都"])
+        self.assertEqual(self.read("€台北".encode("cp950"), "big5"), ["€台北"])
+        self.assertEqual(self.read(b"5\x80\n", "gbk"), ["5€"])
+
+    def test_a_bad_pair_costs_one_character(self):
+        for encoding, pair in (("euc-kr", b"\xc9\xa1"), ("shift_jis", b"\x85\x9f"), ("euc-jp", b"\xa9\xa1")):
+            self.assertEqual(self.read(pair + "東京".encode(encoding), encoding), ["\ufffd東京"], encoding)
+
+    def test_a_bad_byte_never_takes_a_line_end(self):
+        for encoding in ("euc-kr", "shift_jis", "euc-jp", "big5", "gb18030", "euc-tw", "johab", "iso-2022-jp", "windows-1258"):
+            lines = [b"a%c%s" % (lead, rest) for lead in range(0x80, 0x100) for rest in (b"", b"0", b"\xa1", b"\xe8")]
+            found = self.read(b"\n".join(lines) + b"\n\x8f\n\x81", encoding)
+            self.assertEqual(len(found), len(lines) + 2, encoding)
+
+    def test_a_replacement_follows_the_letter_before_it(self):
+        self.assertEqual(self.read(b"a\x81b\n", "windows-1258"), ["a\ufffdb"])
+
+    def test_text_that_begins_like_zlib_is_read(self):
+        self.assertEqual(self.read("x^2 ± 1\n".encode()), ["x^2 ± 1"])
+
+    @unittest.skipUnless(shutil.which("lz4"), "needs lz4")
+    def test_lz4_may_begin_with_a_skippable_frame(self):
+        packed = subprocess.run(["lz4"], input=b"a\n", capture_output=True, check=True).stdout
+        self.assertEqual(self.read(b"\x50\x2a\x4d\x18\x03\0\0\0abc" + packed), ["a"])
+
+    def test_an_xz_window_of_256_mib_is_read(self):
+        packed = bytearray(lzma.compress(b"a\n"))
+        # The block header has the size of the dictionary in its fifth byte, and ends with its checksum.
+        packed[16] = 32
+        packed[20:24] = zlib.crc32(packed[12:20]).to_bytes(4, "little")
+        self.assertEqual(self.read(bytes(packed)), ["a"])
+
+
+class Pipes(Formats):
+    def test_a_fifo_is_read(self):
+        self.fifo(gzip.compress(b"k,v\na,1\na,2\n"))
+        self.expect(self.weir(job(table(INFER, "pipe0"), rest=SUM)), ["a\t3"])
+
+    def test_standard_input_is_read_by_its_path(self):
+        done = self.weir(job("(distributed-files \"/dev/stdin\" :format 'json)"), piped='[{"k": "a",\n"v": 1}]')
+        self.expect(done, ["a\t1"])
+
+    def test_two_pipes_have_the_same_types(self):
+        self.fifo("k,v\nx,1\ny,1\n7,1\n", "k,v\n7,2\n")
+        self.expect(self.weir(job(f'(distributed-files "pipe0" "pipe1" :format \'csv {INFER})', rest=SUM)), ["7\t3", "x\t1", "y\t1"])
+
+    def test_an_error_in_a_record_does_not_open_the_pipe_again(self):
+        self.fifo("k,v\na\n")
+        self.expect_error(self.weir(job(table(path="pipe0"))), "1 field")
+
+    def test_a_stream_reads_a_fifo(self):
+        self.fifo('{"k": "a", "v": 1}\n{"k": "a", "v": 2}\n')
+        done = self.weir(stream("(distributed-files \"pipe0\" :format 'json)", "(sum :v)"))
+        self.assertEqual(json.loads(done.output)["r"], 3, done.said)
+
+    def test_a_pipe_is_not_read_twice(self):
+        source = '(distributed-files "/dev/stdin")'
+        self.expect_error(self.weir(job(source, "row 1") + job(source, "row 2").replace(" j ", " k "), piped="a\n"), "second time")
+
+    def test_worker_processes_refuse_a_pipe(self):
+        self.expect_error(self.weir(job('(distributed-files "/dev/stdin")', "row 1"), "--processes", "2"), "pipe", "--processes")
+
+
+class Output(Formats):
+    def csv(self, emitted, options, rest=""):
+        return self.weir(job(table(), emitted, rest, f"(stdout :format 'csv {options})"))
+
+    def test_formulas_are_kept_with_one_warning_whose_options_work(self):
+        self.write("in.csv", 'k,v\n=1+1,-5\n@SUM(A1),"-1,2+3"\n-,+49\n')
+        plain = '=1+1,-5\r\n@SUM(A1),"-1,2+3"\r\n-,+49\r\n'
+        done = self.csv("(get row :k) (get row :v)", "")
+        self.assertEqual((done.output, len(done.warnings)), (plain, 1))
+        escaped = "'=1+1,-5\r\n'@SUM(A1),\"'-1,2+3\"\r\n-,+49\r\n"
+        for option, output in zip(re.findall(r":escape-formulas \w+", done.said), (escaped, plain), strict=True):
+            done = self.csv("(get row :k) (get row :v)", option)
+            self.assertEqual((done.output, done.warnings), (output, []))
+
+    def test_a_stream_escapes_formulas(self):
+        self.write("in.csv", "k,v\n=1,x\n")
+        self.assertIn("formula", self.weir(stream(table(), "(count)", "(stdout :format 'csv)")).said)
+        self.assertTrue(self.weir(stream(table(), "(count)", "(stdout :format 'csv :escape-formulas true)")).output.startswith("'=1"))
+
+    def test_a_key_that_is_a_list_has_a_column_for_each_element(self):
+        self.write("in.csv", "country,month\nde,3\nde,3\n")
+        key = "[(get row :country) (get row :month)] 1"
+        self.assertEqual(self.csv(key, ':header ["c" "m" "n"]', SUM).output, "c,m,n\nde,3,2\n")
+        self.assertEqual(self.csv(key, ":header true", SUM).output, "country,month,total\nde,3,2\n")
+
+    def test_a_key_that_has_one_name_stays_one_column(self):
+        self.write("in.csv", "k\na\n")
+        self.assertEqual(self.csv("[1 2] 3", ':header ["key" "n"]').output, 'key,n\n"[1,2]",3\n')
+
+    def test_a_wrong_number_of_names_is_explained(self):
+        self.write("in.csv", "k\na\n")
+        self.expect_error(self.csv("[1 2] 3", ':header ["a" "b" "c" "d"]'), "has 3 fields", "the header has 4")
+
+
+class Cluster(harness.WithCluster):
+    @classmethod
+    def start_nodes(cls):
+        started = []
+        for name, content in (("a", "k,v\n10115,6\n7,1\n"), ("b", "k,v\n10115,10\n01067,0.5\n")):
+            cls.write(f"{name}/in/{name}.csv", content)
+            with contextlib.chdir(cls.directory / name):
+                started.append(nodes.Node(harness.WEIR, cls.directory / name / "data", join=started[0] if started else None).start())
+        return started
+
+    def test_files_on_different_nodes_have_the_same_types(self):
+        output = self.directory / "out"
+        submitted = self.submit("job.fl", job(table(INFER, "in/*.csv"), rest=SUM, output=f'(distributed-path "{output}")'),
+                                "--workers", "2")
+        serving.eventually(lambda: self.job(submitted)["state"] in ("finished", "failed"), "the job ends")
+        lines = sorted(line for part in output.glob("part-*") for line in part.read_text().splitlines())
+        self.assertEqual(lines, ["01067\t0.5", "10115\t16.0", "7\t1.0"], self.job(submitted))
