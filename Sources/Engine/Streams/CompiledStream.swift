@@ -58,7 +58,6 @@ package final class CompiledStream: Sendable {
         self.memoryBytes = memoryBytes
         self.tableBytes = tableBytes
         self.limits = limits
-        limits.warnings?.setComparedFields(plan.map.whole.closure.comparedFields)
         self.order = order ?? .bounded(plan.definition.settings.outOfOrdernessBound ?? outOfOrdernessBound)
         self.windows = try StreamWindows(plan, limits.timeZones)
         let whole = try compiler.add(plan.map.whole.closure.discardingResult)
@@ -192,6 +191,7 @@ package final class CompiledStream: Sendable {
 
     /// What reads; `sideForms` says how the sink of each side output wants records.
     package func makeMapStage(tables: [LookupTable] = [], sideForms: [OutputForm] = []) -> StreamMapStage {
+        self.warnings?.setComparedFields(self.plan.map.whole.closure.comparedFields)
         let definition = self.plan.definition
         let sides = zip(definition.settings.sides, sideForms).map { side, form in
             SideStream(side, form: form, options: definition.messageOptions(of: side), warnings: self.warnings)

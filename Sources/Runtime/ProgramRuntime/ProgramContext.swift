@@ -221,15 +221,11 @@ final class ProgramContext: Sendable {
             observer.log(.warning, "job \(definition.name): \($0)")
         }
         compiled.warnings?.deliver(to: note)
-        let inferring = { (source: any Source) in
-            let call = definition.input.settings(overwriting: false)
-            return InferringSource.wrapping(source, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
-        }
         guard let processCount = self.options.settings.workerCount else {
             return LocalJob(
                 id: id,
                 job: compiled,
-                endpoints: endpoints.reading(inferring(endpoints.source)),
+                endpoints: endpoints.reading(self.inferring(endpoints.source, definition, compiled)),
                 source: self.source,
                 threadCount: self.threadCount,
                 trace: self.options.trace,
@@ -263,7 +259,7 @@ final class ProgramContext: Sendable {
         return DistributedJob(
             id: id,
             job: compiled,
-            endpoints: endpoints.reading(inferring(input?.source ?? endpoints.source)),
+            endpoints: endpoints.reading(self.inferring(input?.source ?? endpoints.source, definition, compiled)),
             description: description,
             settings: settings,
             launcher: (input?.launcher ?? self.options.cluster?.launcher)?.tellingAllEnds
@@ -271,6 +267,11 @@ final class ProgramContext: Sendable {
             trace: self.options.trace,
             note: note
         )
+    }
+
+    private func inferring(_ source: any Source, _ definition: JobDefinition, _ compiled: CompiledJob) -> any Source {
+        let call = definition.input.settings(overwriting: false)
+        return InferringSource.wrapping(source, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
     }
 
     /// The input as the nodes of a cluster see it; nil where all see the same.

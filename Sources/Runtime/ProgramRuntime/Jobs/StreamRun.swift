@@ -33,7 +33,6 @@ extension ProgramContext {
         }
         let memoryBytes = self.memoryBytes(stream.settings.memoryBytes)
         let limits = self.recordLimits(memoryBytes: memoryBytes)
-        limits.warnings?.deliver(to: self.warn(of: stream))
         let parallelism = try self.parallelism(of: stream)
         // A restart with another order would repeat the increments of eventually consistent data.
         let mayRestart = self.isAlone(parallelism) && !self.mayUseEventual
@@ -102,6 +101,7 @@ extension ProgramContext {
         options.warn = self.warn(of: stream)
         options.hasUpstream = { [weak self] in self?.jobs.hasUpstream(job.number) ?? false }
         options.isProgramStopping = { [weak self] in self?.wasCancelled ?? true }
+        compiled.warnings?.deliver(to: options.warn)
         return StreamJob(
             id: job.id,
             stream: compiled,

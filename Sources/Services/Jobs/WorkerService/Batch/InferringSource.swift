@@ -96,6 +96,12 @@ package final class InferringSource: Source {
         }
     }
 
+    /// The evidence, once the files have been read ahead.
+    var evidence: TableEvidence? { self.state.withLock { $0.evidence } }
+
+    /// Uses evidence that was collected elsewhere.
+    func adopt(_ evidence: TableEvidence?) { self.state.withLock { self.adopt(evidence, &$0) } }
+
     private func inferOnDemand(_ state: inout State) throws(ConnectorError) {
         guard !state.isInferred else { return }
         let framing = Framing.lines(lengthLimit: CompiledJob.lineBytesLimit)
@@ -143,25 +149,6 @@ package final class InferringSource: Source {
         state.isInferred = true
         state.evidence = evidence
         state.schema = evidence.map { self.request.inspection.schema(of: $0) }
-    }
-}
-
-extension InferringSource {
-    /// The evidence travels as a parameter that no program can name, so that workers of the previous release ignore it.
-    private static let parameterName = "\u{0}column-evidence"
-
-    /// Adds the evidence to what the workers of the job are told.
-    package func share(in description: inout JobDescription) {
-        guard let bytes = self.state.withLock({ $0.evidence })?.bytes else { return }
-        description.parameters[Self.parameterName] = String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))
-    }
-
-    /// Takes the evidence from the coordinator instead of reading the files, which this process may see only in part.
-    package func adoptEvidence(of description: JobDescription) {
-        let bytes = description.parameters[Self.parameterName]?.unicodeScalars.map {
-            UInt8(truncatingIfNeeded: $0.value)
-        }
-        self.state.withLock { self.adopt(bytes.flatMap { TableEvidence(bytes: $0) }, &$0) }
     }
 }
 
