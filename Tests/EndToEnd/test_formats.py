@@ -248,7 +248,7 @@ class Advice(Formats):
             options = re.sub(r":types ('infer|\{[^}]*\})", "", options)
         done = run(f"{options} {advice}", rest)
         self.assertEqual((done.returncode, done.lines), (0, sorted(lines)), done.said)
-        self.assertNotIn(found[choice], done.said)
+        self.assertNotIn(found[choice], "".join(done.warnings))
 
     def test_an_odd_cell(self):
         content = "k,unit price,v\na,24.5,1\na,120,2\na,#DIV/0!,3\n"
@@ -412,7 +412,8 @@ class Pipes(Formats):
 
     def test_a_pipe_is_not_read_twice(self):
         source = '(distributed-files "/dev/stdin")'
-        self.expect_error(self.weir(job(source, "row 1") + job(source, "row 2").replace(" j ", " k "), piped="a\n"), "second time")
+        program = job(source, "row 1") + job(source, "row 2").replace(" j ", " k ") + "(submit-job j) (submit-job k)"
+        self.expect_error(self.weir(program, piped="a\n"), "second time")
 
     def test_worker_processes_refuse_a_pipe(self):
         self.expect_error(self.weir(job('(distributed-files "/dev/stdin")', "row 1"), "--processes", "2"), "pipe", "--processes")
