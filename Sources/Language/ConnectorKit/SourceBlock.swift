@@ -28,6 +28,17 @@ public final class SourceBlock {
     /// Bytes of the resource on disk that this block accounts for: progress, not meaning.
     public var consumedBytes: Int64 = 0
 
+    /// Whether the owner handles ``exceededLimit``.
+    ///
+    /// Otherwise an oversized line is an error of the reader.
+    package var acceptsOversizedLines = false
+
+    /// The length limit that a line exceeds, if the block holds only the beginning of that line.
+    package var exceededLimit: Int?
+
+    /// How much of an oversized line is delivered, for messages and dead letters.
+    package static let oversizedExcerptBytes = 1_024
+
     public init(capacity: Int) {
         precondition(capacity > 0, "a block needs room")
         unsafe self.base = .allocate(byteCount: capacity + Self.padding, alignment: 64)
@@ -46,6 +57,7 @@ public final class SourceBlock {
     /// Forgets what it holds, and gives memory back that one large record needed.
     public func reset() {
         self.count = 0
+        self.exceededLimit = nil
         guard self.capacity / Self.keptGrowth > self.capacityInitial else { return }
         unsafe self.base.deallocate()
         self.capacity = self.capacityInitial

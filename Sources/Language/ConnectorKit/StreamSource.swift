@@ -171,6 +171,11 @@ public struct StreamMessage {
     /// Whether the value is in the engine's own encoding, and not in the format of the stream.
     package var isEncodedValue = false
 
+    /// The length limit that the record exceeds, if the value is only its beginning.
+    ///
+    /// It is 0 otherwise.
+    package var exceededLimit: Int32 = 0
+
     public init(
         value: UnsafeRawBufferPointer?,
         key: UnsafeRawBufferPointer?,
