@@ -43,6 +43,9 @@ struct RecordDecoder: ~Copyable {
     /// Why nothing of the resource can be read.
     private var csvFailure: CSVError?
 
+    /// The line that the block holds only the beginning of, until it is rejected.
+    private var oversized: (excerptCount: Int, error: OversizedLineError)?
+
     /// Whether a line may hold several values of JSON: not where reading may be taken up again in its middle.
     private let cutsValues: Bool
 
@@ -131,7 +134,8 @@ struct RecordDecoder: ~Copyable {
     mutating func begin(_ block: SourceBlock, of split: Split) {
         self.seenLine = nil
         unsafe self.base = UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
-        self.count = block.count
+        self.oversized = block.exceededLimit.map { (block.count, OversizedLineError(limitBytes: $0)) }
+        self.count = self.oversized == nil ? block.count : 0
         self.position = 0
         if case .csv = self.format {
             if self.resource != split.resource || block.position == 0 {
@@ -175,14 +179,14 @@ struct RecordDecoder: ~Copyable {
     mutating func next(in arena: inout Arena) throws -> Bool {
         switch self.format {
         case .text:
-            guard self.position < self.count else { return false }
+            guard self.position < self.count else { return try self.endBlock() }
             self.cutLine()
             self.record = Value(.string, text: self.rawBytes)
         case .json:
             // Blank lines between records are none.
             var line: JSONLine
             repeat {
-                guard self.position < self.count else { return false }
+                guard self.position < self.count else { return try self.endBlock() }
                 line = self.cutLineOfJSON()
             } while self.isBlankLine
             do throws(JSONError) {
@@ -202,6 +206,17 @@ struct RecordDecoder: ~Copyable {
             self.record = Value(.string, text: self.rawBytes)
         }
         return true
+    }
+
+    /// Rejects an oversized line, and otherwise returns false.
+    ///
+    /// Blocks of ordinary lines pay for the check only once.
+    @inline(never)
+    private mutating func endBlock() throws -> Bool {
+        guard let (count, error) = self.oversized.take() else { return false }
+        (self.count, self.position, self.recordOffset) = (count, count, self.blockPosition)
+        self.rawBytes = unsafe Bytes(start: self.base, count: count)
+        throw error
     }
 
     /// Whether the line that was cut has nothing but white space, as JSON has it.
@@ -321,6 +336,7 @@ struct RecordDecoder: ~Copyable {
     mutating func decode(
         _ message: UnsafeRawBufferPointer,
         at place: RecordPlace,
+        exceededLimit: Int32 = 0,
         in arena: inout Arena
     ) throws -> Bool {
         self.resource = place.resource
@@ -328,6 +344,7 @@ struct RecordDecoder: ~Copyable {
         self.hasFields = false
         let start = unsafe message.baseAddress?.assumingMemoryBound(to: UInt8.self) ?? self.base
         self.rawBytes = unsafe Bytes(start: start, count: message.count)
+        guard exceededLimit == 0 else { throw OversizedLineError(limitBytes: Int(exceededLimit)) }
         switch self.format {
         case .text, .bytes, .stored:
             self.record = Value(.string, text: self.rawBytes)
@@ -338,6 +355,7 @@ struct RecordDecoder: ~Copyable {
             } catch {
                 throw JSONRecordError(error, in: self.rawBytes, isLine: false)
             }
+            if self.hasPlaceFields { try self.addPlaceFields(in: &arena) }
         case .csv:
             self.csv.beginResource(isMessage: true)
             self.csv.context.resource = place.resource
@@ -346,11 +364,14 @@ struct RecordDecoder: ~Copyable {
             } catch {
                 throw FatalDecodingError(reason: error.description)
             }
-            if try self.decodeCSV(in: &arena) { return true }
-            self.isBehindLastBlock = true
-            defer { self.isBehindLastBlock = false }
-            let isRecord = try self.decodeCSV(in: &arena)
-            self.recordOffset = place.offset
+            var isRecord = try self.decodeCSV(in: &arena)
+            if !isRecord {
+                self.isBehindLastBlock = true
+                defer { self.isBehindLastBlock = false }
+                isRecord = try self.decodeCSV(in: &arena)
+                self.recordOffset = place.offset
+            }
+            if isRecord, self.hasPlaceFields { try self.addPlaceFields(in: &arena) }
             return isRecord
         }
         return true

@@ -73,7 +73,7 @@ package struct LookupTableBuilder: ~Copyable {
         }
         let place = RecordPlace(resource: name, offset: message.position)
         _ = try self.addRecord { decoder, arena in
-            _ = try unsafe decoder.decode(value, at: place, in: &arena)
+            _ = try unsafe decoder.decode(value, at: place, exceededLimit: message.exceededLimit, in: &arena)
             return true
         }
     }

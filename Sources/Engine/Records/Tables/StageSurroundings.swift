@@ -13,6 +13,11 @@ struct StageSurroundings: ~Copyable {
     private var reader: (any StreamReader)?
     private var origins: [SplitOrigin?] = []
 
+    /// Whether any split has fields from its folders, and the place of the split that was last asked about.
+    private var hasFields = false
+    private var placeSplit = -1
+    private(set) var place: SplitPlace?
+
     /// Whether records carry the metadata of their messages to the stream's output, and whether that includes headers.
     let carriesMetadata: Bool
     private let carriesHeaders: Bool
@@ -28,7 +33,19 @@ struct StageSurroundings: ~Copyable {
 
     var sideBlocks: [OutputBlock] { self.record.sides.map(\.block) }
 
-    mutating func addSplit(_ origin: SplitOrigin?) { self.origins.append(origin) }
+    mutating func addSplit(_ origin: SplitOrigin?) {
+        self.origins.append(origin)
+        if origin?.place?.fields.isEmpty == false { self.hasFields = true }
+    }
+
+    /// Whether a message of this split gets other fields from its folders than the previous message.
+    @inline(__always)
+    mutating func changesFields(at split: Int) -> Bool {
+        guard self.hasFields, split != self.placeSplit else { return false }
+        let previous = self.place?.fields
+        (self.placeSplit, self.place) = (split, self.origins[split]?.place)
+        return self.place?.fields != previous
+    }
 
     /// Records of a file follow.
     func beginBlock(of split: Int) { self.beginBlock(from: self.origins[split]) }

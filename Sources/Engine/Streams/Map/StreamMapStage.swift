@@ -234,12 +234,15 @@ package struct StreamMapStage: ~Copyable {
             return true
         }
         let split = self.surroundings.begin(message)
+        if self.surroundings.changesFields(at: split) { self.messageDecoder.decoder.setPlace(self.surroundings.place) }
         let name = self.splitNames[split]
         return try self.process(self.messageDecoder, split: split, sourceTime: message.timestamp) {
             decoder,
             arena in
             let place = RecordPlace(resource: name, offset: message.position)
-            guard message.isEncodedValue else { return try unsafe decoder.decode(value, at: place, in: &arena) }
+            guard message.isEncodedValue else {
+                return try unsafe decoder.decode(value, at: place, exceededLimit: message.exceededLimit, in: &arena)
+            }
             try unsafe decoder.decode(stored: value, at: place, in: &arena)
             return true
         }

@@ -1,0 +1,6 @@
+/// The error of a line that a source has cut off because it exceeds the length limit.
+struct OversizedLineError: Error, CustomStringConvertible {
+    let limitBytes: Int
+
+    var description: String { "the line is longer than \(self.limitBytes) bytes; is it really a file of lines?" }
+}
