@@ -142,6 +142,9 @@ struct StreamRunner {
 
     private func findSplits() throws(ConnectorError) -> [AssignedSplit] {
         let (job, known) = (self.job, self.recovery.splits.mapValues(\.position))
+        for part in job.endpoints.sources.parts {
+            (part.source as? any WarningSource)?.logWarnings(to: job.options.warn)
+        }
         let found = try self.waiting(for: job.endpoints.sources.summary) { () throws(ConnectorError) in
             try job.endpoints.sources.findSplits(framing: job.stream.framing, known: known) { reason in
                 job.state.withLock { $0.startWait = reason }

@@ -53,6 +53,7 @@ final class MapSubtask: Subtask {
         self.source = input.source
         self.framing = input.framing
         self.block = input.block
+        self.block.acceptsOversizedLines = true
         self.targets = targets
         self.store = store
         self.mailbox = wiring.mailbox

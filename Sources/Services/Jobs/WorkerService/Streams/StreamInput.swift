@@ -52,24 +52,6 @@ protocol StreamInput: AnyObject {
     func close()
 }
 
-/// Of some splits: how many the outside system has answered about, and how many were read to their end once.
-struct SplitAdvances: Hashable, Sendable {
-    var answeredCount = 0
-    var caughtUpCount = 0
-
-    mutating func add(_ advance: SplitAdvance) {
-        if advance != .unanswered { self.answeredCount += 1 }
-        if advance == .caughtUp { self.caughtUpCount += 1 }
-    }
-
-    static func + (left: Self, right: Self) -> Self {
-        Self(
-            answeredCount: left.answeredCount + right.answeredCount,
-            caughtUpCount: left.caughtUpCount + right.caughtUpCount
-        )
-    }
-}
-
 extension StreamInput {
     var silent: SilentSplits { SilentSplits() }
 }
@@ -136,6 +118,8 @@ final class FileStreamInput: StreamInput {
         self.source = source
         self.framing = framing
         self.block = block
+        self.block.acceptsOversizedLines = true
+        self.firstBlock.acceptsOversizedLines = true
     }
 
     func add(_ assigned: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError) {
@@ -332,6 +316,7 @@ final class MessageStreamInput: StreamInput {
     }
 
     private let reader: any StreamReader
+    private let fileReader: (any FileStreamReader)?
     private let title: (String) -> String
     private let block = MessageBlock(capacity: MessageStreamInput.blockCapacity)
     private var splits: [MessageSplit] = []
@@ -351,6 +336,7 @@ final class MessageStreamInput: StreamInput {
     /// `title`: What people know a split by.
     init(reader: any StreamReader, title: @escaping (String) -> String = { $0 }) {
         self.reader = reader
+        self.fileReader = reader as? any FileStreamReader
         self.title = title
     }
 
@@ -365,7 +351,8 @@ final class MessageStreamInput: StreamInput {
         self.lookedAt = nil
         for item in assigned {
             let message = MessageOrigin(split: item.localName)
-            let origin = SplitOrigin(sourceName: item.sourceName, message: message)
+            let place = self.fileReader?.place(of: self.splits.count)
+            let origin = SplitOrigin(sourceName: item.sourceName, message: message, place: place)
             let title = self.title(item.localName)
             let name = item.sourceName.isEmpty ? title : "\(item.sourceName):\(title)"
             self.numbers.append(stage.addSplit(named: name, latest: item.latest, origin: origin, isOfMessages: true))
@@ -436,7 +423,9 @@ final class MessageStreamInput: StreamInput {
                 self.splits[index].activeAt = now
                 continue
             }
-            if now - activeAt >= idleAfter { stage.setIdle(self.numbers[index]) }
+            if now - activeAt >= idleAfter || self.fileReader?.isRetired(index) == true {
+                stage.setIdle(self.numbers[index])
+            }
             silent.add(silentFor: now - activeAt)
         }
     }
@@ -470,8 +459,9 @@ final class MessageStreamInput: StreamInput {
             splits[message.split].recordTime = message.timestamp
         }
         return splits.enumerated().map { index, split in
-            SplitProgress(
-                name: split.name,
+            let localName = self.fileReader?.checkpointName(of: index, at: split.position)
+            return SplitProgress(
+                name: localName.map { split.name.dropLast(split.localName.count) + $0 } ?? split.name,
                 position: split.position,
                 latest: stage.clock.latest(of: self.numbers[index]),
                 isFinished: false,

@@ -1,0 +1,19 @@
+internal import CoreTypes
+
+/// Of some splits: how many the outside system has answered about, and how many were read to their end once.
+struct SplitAdvances: Hashable, Sendable {
+    var answeredCount = 0
+    var caughtUpCount = 0
+
+    mutating func add(_ advance: SplitAdvance) {
+        if advance != .unanswered { self.answeredCount += 1 }
+        if advance == .caughtUp { self.caughtUpCount += 1 }
+    }
+
+    static func + (left: Self, right: Self) -> Self {
+        Self(
+            answeredCount: left.answeredCount + right.answeredCount,
+            caughtUpCount: left.caughtUpCount + right.caughtUpCount
+        )
+    }
+}
