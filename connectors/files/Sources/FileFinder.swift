@@ -13,6 +13,7 @@ struct FileFinder {
     struct File: Hashable, Sendable {
         let path: String
         let size: Int64
+        var device: UInt64 = 0
         var inode: UInt64 = 0
         var modifiedNanoseconds: Int64 = 0
         var isPipe = false
@@ -291,6 +292,7 @@ struct FileFinder {
             File(
                 path: name,
                 size: status.size,
+                device: status.identity?.device ?? 0,
                 inode: status.identity?.number ?? 0,
                 modifiedNanoseconds: status.modifiedNanoseconds,
                 isPipe: status.kind == .pipe

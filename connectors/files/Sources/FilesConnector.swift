@@ -47,6 +47,7 @@ public struct FilesConnector: ConnectorFactory {
             arguments: .paths("a path or a pattern", count: 1...Int.max),
             options: OptionDeclaration.readFormat() + [
                 Self.encoding, OptionDeclaration("folders", .boolean), OptionDeclaration("follow", follow),
+                OptionDeclaration("from", role == .streamSource ? .word(["earliest", "latest"]) : follow),
                 OptionDeclaration("recursive", .boolean),
             ]
         )
@@ -69,13 +70,15 @@ public struct FilesConnector: ConnectorFactory {
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
         // Only streams may follow files; whoever else is given such a source says so.
-        let role: ConnectorRole = call.options["follow"] == nil ? .batchSource : .streamSource
+        let role: ConnectorRole =
+            call.options["follow"] == nil && call.options["from"] == nil ? .batchSource : .streamSource
         guard try self.accepts(call, as: role) else { return nil }
         let encoding = call.text("encoding").flatMap { TextEncoding(name: $0) }
         let ends = Self.recordEnds(of: call)
         guard call.name != Self.standardInput else { return StandardInputSource(encoding: encoding, ends: ends) }
         let (patterns, isRecursive) = (call.paths, call.boolean("recursive"))
         guard call.boolean("follow") == true else {
+            guard call.options["from"] == nil else { throw call.error(":from applies only with :follow true") }
             return FilesSource(
                 patterns: patterns,
                 isRecursive: isRecursive,
@@ -84,13 +87,17 @@ public struct FilesConnector: ConnectorFactory {
                 ends: ends
             )
         }
-        guard call.boolean("folders") != true else {
-            throw call.error("files that are followed have no fields of folders; leave :folders or :follow out")
-        }
         guard call.text("format") != "bytes" else {
             throw call.error("with :format 'bytes a file is one record, and one that grows is never whole; read lines")
         }
-        return FollowingSource(patterns: patterns, isRecursive: isRecursive, encoding: encoding, ends: ends)
+        return FollowingSource(
+            patterns: patterns,
+            isRecursive: isRecursive,
+            encoding: encoding,
+            ends: ends,
+            readsFolders: call.boolean("folders") ?? false,
+            startsAtEnd: call.text("from") == "latest"
+        )
     }
 
     /// Where records end in what comes bit by bit.

@@ -28,6 +28,14 @@ struct OpenFile: ~Copyable {
         try self.init(path, O_RDONLY | O_DIRECTORY, 0)
     }
 
+    /// Opens a file again that may no longer have a name.
+    init(duplicating file: borrowing OpenFile, path: String) throws(SystemFailure) {
+        self.path = path
+        self.head = nil
+        self.descriptor = fcntl(file.descriptor, F_DUPFD_CLOEXEC, 0)
+        if self.descriptor < 0 { throw SystemFailure.last }
+    }
+
     private init(_ path: String, _ flags: Int32, _ mode: mode_t) throws(SystemFailure) {
         self.path = path
         self.head = nil
