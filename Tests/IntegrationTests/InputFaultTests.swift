@@ -49,13 +49,6 @@ import Testing
         try self.expectFailure(["can't decompress 'in/text' (gzip)", "fetch the file again"])
     }
 
-    @Test func `a line that is too long is an error also where records may be skipped`() throws {
-        try self.folder.write("a\n" + String(repeating: "b", count: (16 << 20) + 1) + "\nc\n", to: "in/text")
-        try self.folder.writeJob(map: "(emit line 1)", options: ":on-error 'skip")
-
-        try self.expectFailure(["can't read 'in/text': a line is longer than 16777216 bytes at byte 2"])
-    }
-
     @Test func `a path without its directory says which one exists`() throws {
         try self.folder.writeWordCount(input: "in/books/*.txt")
 
@@ -179,18 +172,6 @@ import Testing
         try self.folder.writeJob(map: #"(emit (get line "x") 1)"#, options: ":format 'json")
 
         try self.expectFailure(["in/text", "byte 11 of the JSON text: expected a number within the range of floats"])
-    }
-
-    @Test func `a line of 100 MiB is named with its offset`() throws {
-        try self.folder.writeWordCount()
-        let file = try self.folder.open("in/text")
-        try file.write(contentsOf: Data("first\n".utf8))
-        // Zero bytes are no line ends, and a hole takes no place on the disk.
-        try file.truncate(atOffset: 100 << 20)
-
-        try self.expectFailure([
-            "can't read 'in/text'", "a line is longer than 16777216 bytes at byte 6", "is it really a file of lines?",
-        ])
     }
 
     @Test func `a record that isn't JSON is named with its offset`() throws {

@@ -15,6 +15,15 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     private var carry: [UInt8] = []
     private var isDone = false
 
+    /// Whether the next bytes are the rest of a line that was delivered as oversized.
+    private var isInOversizedLine = false
+
+    /// Whether the last block had a hole.
+    ///
+    /// Each hole ends a block, so reading far ahead would only fill the carry.
+    private var isNearHole = false
+    private static var nearHoleBytes: Int { 4 << 10 }
+
     /// Memory for carried bytes that is kept from block to block: what a long line needed beyond is given back.
     private static var keptCarryBytes: Int { 1 << 20 }
 
@@ -74,30 +83,101 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// longer, without looking at each.
     private func readLines(into block: SourceBlock, limit: Int) throws(ConnectorError) {
         let most = limit &+ 1 > limit ? limit + 1 : limit
-        var start = self.supply.position - Int64(self.carry.count)
-        block.position = start
+        if self.isInOversizedLine { try self.skipRestOfLine(using: block) }
+        guard !self.isDone else { return }
+        block.position = self.supply.position - Int64(self.carry.count)
         var filled = self.restoreCarry(into: block)
-        // What is carried holds no line end.
-        var searched = filled
+        var searched = 0
+        var reach = self.isNearHole ? Self.nearHoleBytes : most
+        self.isNearHole = false
         while true {
             let room = min(block.capacity, most)
-            let wanted = self.wanted(room - filled, from: start + Int64(filled))
+            let wanted = self.wanted(max(min(room, reach) - filled, 0), from: block.position + Int64(filled))
             let count = try self.fill(block, filled..<filled + wanted)
             filled += count
-            if start == 0, filled >= Self.mark.count, self.removeMark(from: block, &filled) {
-                start = Int64(Self.mark.count)
-                block.position = start
+            if block.position == 0, filled >= Self.mark.count, self.removeMark(from: block, &filled) {
+                block.position = Int64(Self.mark.count)
                 searched = 0
             }
-            if let cut = self.cut(block, start: start, from: searched, to: filled, isAtEnd: count < wanted) {
-                block.count = cut
-                self.saveCarry(of: block, cut..<filled)
-                return
+            let hole = self.findHole(in: block, from: max(searched - ZeroHole.minimum, 0), to: filled)
+            if hole != nil { self.isNearHole = true }
+            if hole == 0 {
+                filled = try self.skipHole(in: block, filled: filled)
+                searched = 0
+                continue
             }
-            searched = filled
-            guard filled == room else { continue }
-            guard room < most else { throw self.tooLong("a line is", limit: limit, offset: start, unit: "lines") }
+            let isAtEnd = count < wanted && hole == nil
+            let end = hole ?? filled
+            if let cut = self.cut(block, start: block.position, from: min(searched, end), to: end, isAtEnd: isAtEnd) {
+                return self.deliver(cut, of: block, filled: filled)
+            }
+            if let hole {
+                // A hole ends the line that it interrupts. The line after it counts as beginning where the hole does.
+                self.isDone = block.position + Int64(hole) >= self.end
+                return self.deliver(hole, of: block, filled: filled)
+            }
+            (searched, reach) = (filled, most)
+            guard filled >= room else { continue }
+            guard room < most else { return try self.deliverOversizedLine(in: block, filled: filled, limit: limit) }
             block.grow(to: min(block.capacity * 2, most), preserving: filled)
+        }
+    }
+
+    private func deliver(_ count: Int, of block: SourceBlock, filled: Int) {
+        block.count = count
+        self.saveCarry(of: block, count..<filled)
+    }
+
+    private func findHole(in block: SourceBlock, from: Int, to: Int) -> Int? {
+        let leading = ZeroHole.leadingMinimum
+        if block.position == 0, to >= leading, unsafe ZeroHole.end(in: block.base, from: 0, to: leading) == leading {
+            return 0
+        }
+        return unsafe ZeroHole.first(in: block.base, from: from, to: to)
+    }
+
+    /// Removes the hole at the beginning of a block, reading as far as it reaches, and returns how many bytes remain.
+    private func skipHole(in block: SourceBlock, filled: Int) throws(ConnectorError) -> Int {
+        var filled = filled
+        var room = filled
+        while filled > 0 {
+            let zeros = unsafe ZeroHole.end(in: block.base, from: 0, to: filled)
+            block.position += Int64(zeros)
+            guard zeros == filled else {
+                unsafe memmove(block.base, block.base + zeros, filled - zeros)
+                return filled - zeros
+            }
+            room = min(2 * room, block.capacity)
+            filled = try self.fill(block, 0..<room)
+        }
+        return 0
+    }
+
+    private func deliverOversizedLine(in block: SourceBlock, filled: Int, limit: Int) throws(ConnectorError) {
+        guard block.acceptsOversizedLines else {
+            throw self.tooLong("a line is", limit: limit, offset: block.position, unit: "lines")
+        }
+        (block.count, block.exceededLimit) = (min(limit, SourceBlock.oversizedExcerptBytes), limit)
+        self.isInOversizedLine = true
+        self.saveCarry(of: block, max(filled - ZeroHole.minimum, 1)..<filled)
+    }
+
+    /// Reads past the newline or up to the hole that ends an oversized line.
+    private func skipRestOfLine(using block: SourceBlock) throws(ConnectorError) {
+        self.isInOversizedLine = false
+        block.grow(to: 2 * ZeroHole.minimum, preserving: 0)
+        while !self.isDone {
+            let kept = self.restoreCarry(into: block)
+            let filled = try kept + self.fill(block, kept..<min(block.capacity, Self.keptCarryBytes))
+            let hole = unsafe ZeroHole.first(in: block.base, from: 0, to: filled)
+            let newline = unsafe Newline.first(in: block.base, from: 0, to: hole ?? filled)
+            guard let next = newline.map({ $0 + 1 }) ?? hole else {
+                self.isDone = filled == kept
+                self.saveCarry(of: block, max(filled - ZeroHole.minimum, 0)..<filled)
+                continue
+            }
+            self.isDone = self.supply.position - Int64(filled - next) >= self.end
+            return self.saveCarry(of: block, next..<filled)
         }
     }
 

@@ -28,21 +28,25 @@ struct PlainSupply: ByteSupply, ~Copyable {
         guard self.position > 0 else { return true }
         // The byte before decides: behind a newline, the line that begins here is ours.
         var offset = self.position - 1
-        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 * 1_024, alignment: 64)
+        let windowLimit = 64 * 1_024
+        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: windowLimit + ZeroHole.minimum, alignment: 64)
         defer { unsafe memory.deallocate() }
         // Most lines are short: a first look of 4 KiB is enough for them.
         var window = 4 * 1_024
         while offset < end - 1 {
             let wanted = Int(min(Int64(window), end - 1 - offset))
-            let buffer = unsafe UnsafeMutableRawBufferPointer(rebasing: memory[0..<wanted])
+            // A hole that begins in the window is recognised by the bytes after it.
+            let buffer = unsafe UnsafeMutableRawBufferPointer(rebasing: memory[0..<wanted + ZeroHole.minimum])
             let count = try unsafe self.fill(buffer, at: offset)
-            if let index = unsafe Newline.first(in: UnsafeRawPointer(memory.baseAddress), from: 0, to: count) {
-                self.position = offset + Int64(index) + 1
+            if let base = memory.baseAddress,
+                let start = unsafe ZeroHole.firstLineStart(in: base, count: count, limit: min(wanted, count))
+            {
+                self.position = offset + Int64(start)
                 return true
             }
-            guard count == wanted else { return false }
-            offset += Int64(count)
-            window = memory.count
+            guard count >= wanted else { return false }
+            offset += Int64(wanted)
+            window = windowLimit
         }
         return false
     }
