@@ -47,7 +47,7 @@ final class PipeReader: StreamReader {
         self.pipe = try self.opening()
         // Positions go on behind those of an earlier run, which read another pipe.
         self.end = split.position
-        self.cutter.begin(at: split.position, skipsFirst: false)
+        self.cutter.begin(at: ReadCursor(offset: split.position))
     }
 
     func setPaused(_ split: Int, _ isPaused: Bool) throws(ConnectorError) { self.isPaused = isPaused }

@@ -1,7 +1,6 @@
 import ConnectorKit
 import CoreTypes
 import Foundation
-import Synchronization
 import Testing
 
 @testable import FilesConnector
@@ -9,70 +8,6 @@ import Testing
 /// Files that grow, as a stream's reading subtask sees them.
 @Suite struct FollowingReaderTests {
     private let directory = TemporaryDirectory()
-
-    /// A stream in which one subtask has all splits, and whose time is the test's.
-    private final class Following {
-        private let files: FollowedFiles
-        private let reader: FollowingReader
-        private let block = MessageBlock(capacity: 3)
-        private let box: TimeBox
-        private let known: [StreamSplit]
-        private(set) var splits: [StreamSplit] = []
-
-        init(_ pattern: String, _ ends: RecordEnds = .lines, from known: [StreamSplit] = []) {
-            let files = FollowedFiles(patterns: [pattern], isRecursive: nil, encoding: nil)
-            self.files = files
-            let box = TimeBox()
-            self.box = box
-            self.reader = FollowingReader(files, encoding: nil, ends: ends) { box.now }
-            files.recall(known)
-            self.known = known
-        }
-
-        /// Lets time go on, and reads what there is.
-        func read(after milliseconds: Int64 = 60_000) throws -> [String] {
-            self.box.pass(milliseconds)
-            try self.files.refresh(now: self.box.now)
-            let found = self.files.takeNames(fromFirst: false).map { name in
-                self.known.first { $0.name == name } ?? StreamSplit(name: name, position: 0)
-            }
-            if !found.isEmpty { try self.reader.add(found) }
-            self.splits += found
-            var records: [String] = []
-            while true {
-                try self.reader.poll(into: self.block)
-                guard self.block.count > 0 else { return records }
-                for index in 0..<self.block.count {
-                    let message = self.block[index]
-                    guard let value = unsafe message.value else { continue }
-                    records.append(unsafe String(decoding: value, as: UTF8.self))
-                    let name = self.splits[message.split].name
-                    self.splits[message.split] = StreamSplit(name: name, position: message.position + 1)
-                }
-            }
-        }
-
-        var warning: String? { self.reader.warning }
-
-        var areCaughtUp: Bool { self.splits.indices.allSatisfy { self.reader.advance(of: $0) == .caughtUp } }
-
-        /// Whether each split that was read to its end says so with the position behind its last record.
-        var areAtEnd: Bool {
-            self.splits.indices.allSatisfy { self.reader.endPosition(of: $0) == self.splits[$0].position }
-        }
-
-        func pause(_ isPaused: Bool) throws {
-            for index in self.splits.indices { try self.reader.setPaused(index, isPaused) }
-        }
-    }
-
-    private final class TimeBox: Sendable {
-        private let time = Mutex<Int64>(0)
-
-        var now: Int64 { self.time.withLock { $0 } }
-
-        func pass(_ milliseconds: Int64) { self.time.withLock { $0 += milliseconds } }
-    }
 
     private func append(_ text: String, to name: String) throws {
         let file = try #require(FileHandle(forWritingAtPath: self.directory.file(name)))
@@ -83,7 +18,7 @@ import Testing
 
     @Test func `lines come when they are whole, each once`() throws {
         try self.directory.write("one\r\ntwo\nthr", to: "a.log")
-        let following = Following(self.directory.file("*.log"))
+        let following = FollowingRun(self.directory.file("*.log"))
 
         #expect(try following.read() == ["one", "two"])
         #expect(following.areCaughtUp && following.areAtEnd)
@@ -100,7 +35,7 @@ import Testing
 
     @Test func `a last line without an end waits, and after a while that is told`() throws {
         try self.directory.write("one\ntwo", to: "a.log")
-        let following = Following(self.directory.file("*.log"))
+        let following = FollowingRun(self.directory.file("*.log"))
 
         #expect(try following.read() == ["one"])
         #expect(following.warning == nil)
@@ -113,13 +48,13 @@ import Testing
 
     @Test func `another run goes on behind the last record of the one before`() throws {
         try self.directory.write("one\ntwo\n", to: "a.log")
-        let former = Following(self.directory.file("*.log"))
+        let former = FollowingRun(self.directory.file("*.log"))
         #expect(try former.read() == ["one", "two"])
         try FileManager.default.moveItem(atPath: self.directory.file("a.log"), toPath: self.directory.file("a.log.1"))
         try self.append("three\n", to: "a.log.1")
         try self.directory.write("four\n", to: "a.log")
 
-        let following = Following(self.directory.file("*.log"), from: former.splits)
+        let following = FollowingRun(self.directory.file("*.log"), from: former.checkpoint)
 
         #expect(try following.read().sorted() == ["four", "three"])
     }
@@ -127,7 +62,7 @@ import Testing
     @Test func `a log that is copied and emptied neither loses nor doubles a line`() throws {
         let text = (0..<500).map { "line \($0)\n" }.joined()
         try self.directory.write(text, to: "a.log")
-        let following = Following(self.directory.file("a.log*"))
+        let following = FollowingRun(self.directory.file("a.log*"))
         #expect(try following.read().count == 500)
 
         try self.append("last\n", to: "a.log")
@@ -149,7 +84,8 @@ import Testing
         try FileManager.default.setAttributes([.modificationDate: past], ofItemAtPath: self.directory.file("a.log.1"))
         try self.directory.write("one\n", to: "a.log")
         try self.directory.write("other\n", to: "a.log.lock")
-        let following = Following(self.directory.file("a.log"))
+        let environment = FollowingEnvironment(epoch: Int64(Date().timeIntervalSince1970) - 120)
+        let following = FollowingRun(self.directory.file("a.log"), in: environment)
         #expect(try following.read() == ["one"])
 
         try self.append("two\n", to: "a.log")
@@ -166,7 +102,7 @@ import Testing
     @Test(arguments: ["copied", "compressed"])
     func `what wasn't read of a log is read from a copy that no pattern finds`(how: String) throws {
         try self.directory.write("one\n", to: "a.log")
-        let following = Following(self.directory.file("a.log"))
+        let following = FollowingRun(self.directory.file("a.log"))
         #expect(try following.read() == ["one"])
 
         try self.append("two\n", to: "a.log")
@@ -191,7 +127,7 @@ import Testing
     @Test func `an object of JSON needs no end of its line`() throws {
         try self.directory.write("{\"a\":\"}\"}", to: "a.json")
         try self.directory.write("{\"b\":{}", to: "b.json")
-        let following = Following(self.directory.file("*.json"), .json)
+        let following = FollowingRun(self.directory.file("*.json"), .json)
 
         #expect(try following.read() == ["{\"a\":\"}\"}"])
         try self.append("\n", to: "a.json")
@@ -203,7 +139,7 @@ import Testing
     @Test(arguments: ["{\n  \"a\": 1\n}\n", "[\n{\"a\":1}\n]"])
     func `a document over several lines is named, with what makes lines of it`(text: String) throws {
         try self.directory.write(text, to: "a.json")
-        let following = Following(self.directory.file("*.json"), .json)
+        let following = FollowingRun(self.directory.file("*.json"), .json)
 
         let error = #expect(throws: ConnectorError.self) { try following.read() }
 
@@ -212,20 +148,20 @@ import Testing
 
     @Test func `records of CSV bring the names of their fields, and keep the lines within quotes`() throws {
         try self.directory.write("day,note\n1,\"a\nb\"\n2,c\n", to: "a.csv")
-        let former = Following(self.directory.file("*.csv"), .csv(hasHeader: true))
+        let former = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))
         #expect(try former.read() == ["day,note\n1,\"a\nb\"", "day,note\n2,c"])
 
         try self.append("3,d\n", to: "a.csv")
         #expect(try former.read() == ["day,note\n3,d"])
         try self.append("4,e\n", to: "a.csv")
-        let following = Following(self.directory.file("*.csv"), .csv(hasHeader: true), from: former.splits)
+        let following = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true), from: former.checkpoint)
         #expect(try following.read() == ["day,note\n4,e"])
     }
 
     @Test(arguments: ["Report of March\n\nuser,pieces\nann,3\nbob,4\n", "sep=;\nuser;pieces\nann;3\n"])
     func `a table that doesn't begin with its names is refused, with its first line`(text: String) throws {
         try self.directory.write(text, to: "a.csv")
-        let following = Following(self.directory.file("*.csv"), .csv(hasHeader: true))
+        let following = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))
 
         let error = #expect(throws: ConnectorError.self) { try following.read() }
 
@@ -235,7 +171,7 @@ import Testing
 
     @Test func `a table of one column may have separators in its texts`() throws {
         try self.directory.write("name\nAnn\n\"B, Carl\"\nD; E\n", to: "a.csv")
-        let following = Following(self.directory.file("*.csv"), .csv(hasHeader: true))
+        let following = FollowingRun(self.directory.file("*.csv"), .csv(hasHeader: true))
 
         #expect(try following.read() == ["name\nAnn", "name\n\"B, Carl\"", "name\nD; E"])
     }
@@ -254,7 +190,7 @@ import Testing
     @Test func `a compressed file is read when it is whole`() throws {
         let bytes = try CompressedFileTests.compressed(CompressedFileTests.makeText(lineCount: 3_000), "gzip")
         try self.directory.write("", to: "a.gz")
-        let following = Following(self.directory.file("*.gz"))
+        let following = FollowingRun(self.directory.file("*.gz"))
         try self.directory.write(Array(bytes.prefix(bytes.count / 2)), to: "a.gz")
         let first = try following.read()
 
@@ -267,7 +203,7 @@ import Testing
 
     @Test func `files that wait are read when they may go on`() throws {
         try self.directory.write("one\n", to: "a.log")
-        let following = Following(self.directory.file("*.log"))
+        let following = FollowingRun(self.directory.file("*.log"))
         #expect(try following.read() == ["one"])
 
         try following.pause(true)
@@ -296,6 +232,6 @@ import Testing
         let error = #expect(throws: ConnectorError.self) { try missing.discoverSplits() }
 
         #expect(error?.message.contains("there is no directory '\(self.directory.file("none"))'") == true)
-        #expect(try empty.discoverSplits() == [])
+        #expect(try empty.discoverSplits().map { FileBookmark($0)?.isRetired } == [true])
     }
 }

@@ -2,106 +2,190 @@ internal import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// The files that a stream follows, as all threads of a process know them.
+/// The shell of a ``FileTracker``, which all threads of a process share.
 ///
-/// One thread at a time looks at the disk; the others go on with what was found last.
+/// One thread at a time scans the disk. The others continue with the result of the last scan.
 final class FollowedFiles: Sendable {
-    /// What readers see, and what they have said since the last look.
-    private struct Board {
-        var entries: [FollowedFile] = []
-        var names: [String: Int] = [:]
-        var generation = 0
+    /// The result of a scan.
+    struct Snapshot: Sendable {
+        var files: [TrackedFile] = []
+        var indexByName: [String: Int] = [:]
+        var held: [FileID: SharedFile] = [:]
 
-        /// How many files were told of as new ones.
-        var toldCount = 0
-        var notes: [String: FollowedFile.Reading] = [:]
-        var recalled: [StreamSplit] = []
+        /// Increases with every scan.
+        var number = 0
     }
 
-    private struct Looking {
-        var look: FollowingLook
-        var dueAt: Int64 = .min
+    struct Clock: Sendable {
+        /// Milliseconds of a monotonic clock.
+        var now: @Sendable () -> Int64 = { Self.nanoseconds(of: CLOCK_MONOTONIC) / 1_000_000 }
+
+        /// Nanoseconds since 1970, from the coarse clock that file systems use for modification times.
+        var wallTime: @Sendable () -> Int64 = { Self.nanoseconds(of: CLOCK_REALTIME_COARSE) }
+
+        private static func nanoseconds(of clock: clockid_t) -> Int64 {
+            var time = timespec()
+            _ = unsafe clock_gettime(clock, &time)
+            return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
+        }
     }
 
+    private struct Shared {
+        var snapshot = Snapshot()
+        var failure: ConnectorError?
+
+        /// Inputs that wait for the next thread that gets the tracker.
+        var inputs: [FileTracker.Input] = []
+        var isScanRequested = false
+        var createsSplits = false
+
+        /// How many files were already returned as new splits.
+        var announcedCount = 0
+        var log: (@Sendable (String) -> Void)?
+        var unloggedWarning: String?
+    }
+
+    private struct Scanner {
+        var tracker: FileTracker
+        var dueAt = Int64.min
+    }
+
+    let encoding: TextEncoding?
+    let clock: Clock
     private let patterns: [String]
     private let isRecursive: Bool?
-    private let looking: Mutex<Looking>
-    private let board = Mutex(Board())
+    private let scanner: Mutex<Scanner>
+    private let shared = Mutex(Shared())
 
-    /// Milliseconds between two looks at least, and how many times as long as a look they are apart: many files take long.
-    private static let lookMilliseconds: Int64 = 500
-    private static let lookShare: Int64 = 20
+    /// The least time between two scans.
+    private static let scanMilliseconds: Int64 = 500
 
-    init(patterns: [String], isRecursive: Bool?, encoding: TextEncoding?) {
+    /// Scans of many files are at least this many times as far apart as one takes.
+    private static let scanSpacing: Int64 = 20
+
+    /// One source holds at most this fraction of the file descriptors that the process may have.
+    private static let descriptorDivisor: rlim_t = 8
+
+    /// The most warnings that are logged one by one at a time.
+    private static let warningLimit = 8
+
+    init(
+        patterns: [String],
+        isRecursive: Bool?,
+        encoding: TextEncoding?,
+        startsAtEnd: Bool = false,
+        heldLimit: Int = FileTracker.heldLimit,
+        clock: Clock = Clock()
+    ) {
         self.patterns = patterns
         self.isRecursive = isRecursive
-        self.looking = Mutex(Looking(look: FollowingLook(encoding: encoding)))
+        self.encoding = encoding
+        self.clock = clock
+        var limit = rlimit()
+        let isKnown = unsafe getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0
+        let configuration = FileTracker.Configuration(
+            summary: patterns.joined(separator: ", "),
+            startsAtEnd: startsAtEnd,
+            heldLimit: isKnown ? min(heldLimit, Int(clamping: limit.rlim_cur / Self.descriptorDivisor)) : heldLimit
+        )
+        self.scanner = Mutex(Scanner(tracker: FileTracker(configuration)))
     }
 
-    /// Milliseconds of a clock that never goes back.
-    static var now: Int64 {
-        var time = timespec()
-        _ = unsafe clock_gettime(CLOCK_MONOTONIC, &time)
-        return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
+    /// Returns the last snapshot if it is not the one with this number.
+    func snapshot(after number: Int) -> Snapshot? {
+        self.shared.withLock { $0.snapshot.number == number ? nil : $0.snapshot }
     }
 
-    /// Grows with every look.
-    var generation: Int { self.board.withLock { $0.generation } }
-
-    /// The names of the files that were found since this was asked last, or of all that ever were.
-    func takeNames(fromFirst: Bool) -> [String] {
-        self.board.withLock { board in
-            defer { board.toldCount = board.entries.count }
-            return board.entries.dropFirst(fromFirst ? 0 : board.toldCount).map(\.name)
+    /// Scans if that is due, and returns all splits or those that were not returned before.
+    func discover(all: Bool) throws(ConnectorError) -> [StreamSplit] {
+        self.shared.withLock { $0.createsSplits = true }
+        try self.refresh()
+        return self.shared.withLock { shared in
+            defer { shared.announcedCount = shared.snapshot.files.count }
+            return shared.snapshot.files.dropFirst(all ? 0 : shared.announcedCount).map { file in
+                StreamSplit(name: file.name, position: file.startPosition)
+            }
         }
     }
 
-    /// Where files are by now; nil for those that weren't looked for yet.
-    func files(named names: [String]) -> [FollowedFile?] {
-        self.board.withLock { board in names.map { name in board.names[name].map { board.entries[$0] } } }
-    }
-
-    /// Says how far a file was read.
-    func note(_ name: String, _ reading: FollowedFile.Reading) {
-        self.board.withLock { $0.notes[name] = reading }
-    }
-
-    /// Takes on files that an earlier run, or another process, has found.
-    func recall(_ splits: [StreamSplit]) {
-        self.board.withLock { board in
-            board.recalled += splits.filter { board.names[$0.name] == nil }
+    /// Adds splits that an earlier run or another process has found.
+    func recall(_ splits: [StreamSplit], isRead: Bool) {
+        self.shared.withLock { shared in
+            shared.inputs.append(.recall(splits, isRead: isRead))
+            if splits.contains(where: { shared.snapshot.indexByName[$0.name] == nil }) { shared.isScanRequested = true }
         }
     }
 
-    /// Looks at the disk, unless that was done just now or another thread does it.
+    func send(_ input: FileTracker.Input) { self.shared.withLock { $0.inputs.append(input) } }
+
+    /// Closes the held files when the stream ends, because the source may outlive it.
+    func releaseFiles() { self.shared.withLock { $0.snapshot.held = [:] } }
+
+    // MARK: Warnings
+
+    func setLog(_ log: @escaping @Sendable (String) -> Void) { self.shared.withLock { $0.log = log } }
+
+    /// The last warning in a worker process, which has no log and reports it with its status.
+    var unloggedWarning: String? { self.shared.withLock { $0.unloggedWarning } }
+
+    func warn(_ warnings: [String]) {
+        guard let last = warnings.last else { return }
+        let log = self.shared.withLock { shared in
+            if shared.log == nil { shared.unloggedWarning = last }
+            return shared.log
+        }
+        for warning in warnings.prefix(Self.warningLimit) { log?(warning) }
+        let omitted = warnings.count - Self.warningLimit
+        if omitted > 0 { log?("\(omitted) more warnings about followed files were omitted; the last one is: \(last)") }
+    }
+
+    // MARK: Scans
+
+    /// Scans the disk, unless the last scan is recent or another thread is scanning.
     ///
-    /// - Throws: Something that is there can't be listed or read.
-    func refresh(now: Int64) throws(ConnectorError) {
-        _ = try self.looking.withLockIfAvailable { looking throws(ConnectorError) in
-            let (notes, recalled) = self.board.withLock { board in
-                defer { (board.notes, board.recalled) = ([:], []) }
-                return (board.notes, board.recalled)
-            }
-            looking.look.take(notes, recalled)
-            guard now >= looking.dueAt || !recalled.isEmpty else { return }
-            let (begin, knownCount) = (Self.now, looking.look.entries.count)
-            let found = try self.findFiles()
-            let listed = Self.now
-            try looking.look.run(found, now: now)
-            // Files are got to know once: that says nothing of what the next look takes.
-            let end = looking.look.entries.count > knownCount ? listed : Self.now
-            looking.dueAt = now + max(Self.lookMilliseconds, Self.lookShare * (end - begin))
-            let (entries, names) = (looking.look.entries, looking.look.names)
-            self.board.withLock { board in
-                (board.entries, board.names) = (entries, names)
-                board.generation += 1
-            }
+    /// - Throws: A directory or a matched file can't be read.
+    func refresh() throws(ConnectorError) {
+        _ = try self.scanner.withLockIfAvailable { scanner throws(ConnectorError) in
+            let now = self.clock.now()
+            guard now >= scanner.dueAt || self.shared.withLock({ $0.isScanRequested }) else { return }
+            try self.scan(&scanner, now: now)
         }
+        if let failure = self.shared.withLock({ $0.failure }) { throw failure }
     }
 
-    private func findFiles() throws(ConnectorError) -> [FoundFile] {
-        try FileFinder.present(self.patterns, isRecursive: self.isRecursive).map { file in
-            FoundFile(path: file.path, inode: file.inode, size: file.size, modified: file.modifiedNanoseconds)
+    private func scan(_ scanner: inout Scanner, now: Int64) throws(ConnectorError) {
+        let wallTime = self.clock.wallTime()
+        let matched = try FileFinder.present(self.patterns, isRecursive: self.isRecursive).map { file in
+            let stamp = FileStamp(size: file.size, modified: file.modifiedNanoseconds)
+            return DiskFile(path: file.path, device: file.device, inode: file.inode, stamp: stamp)
+        }
+        let (listedAt, knownCount) = (self.clock.now(), scanner.tracker.files.count)
+        let (inputs, createsSplits, previous) = self.shared.withLock { shared in
+            defer { (shared.inputs, shared.isScanRequested) = ([], false) }
+            return (shared.inputs, shared.createsSplits, shared.snapshot.held)
+        }
+        let scan = FileTracker.Scan(matched: matched, now: now, wallTime: wallTime, createsSplits: createsSplits)
+        let disk = DiskInspector(held: previous, encoding: self.encoding)
+        var held: [FileID: SharedFile] = [:]
+        var warnings: [String] = []
+        var failure: ConnectorError?
+        for effect in (inputs + [.scan(scan)]).flatMap({ scanner.tracker.step($0, disk: disk) }) {
+            switch effect {
+            // A file that can't be held is opened by its path when it is read.
+            case .hold(let files): for file in files { held[file.id] = previous[file.id] ?? (try? SharedFile(file)) }
+            case .warn(let text): warnings.append(text)
+            case .fail(let error): failure = failure ?? error
+            }
+        }
+        self.warn(warnings)
+        // New files are fingerprinted only once, so that time says nothing about the next scan.
+        let end = scanner.tracker.files.count > knownCount ? listedAt : self.clock.now()
+        scanner.dueAt = now + max(Self.scanMilliseconds, Self.scanSpacing * (end - now))
+        let (files, indexByName) = (scanner.tracker.files, scanner.tracker.indexByName)
+        self.shared.withLock { shared in
+            let number = shared.snapshot.number + 1
+            shared.snapshot = Snapshot(files: files, indexByName: indexByName, held: held, number: number)
+            shared.failure = failure
         }
     }
 }

@@ -1,288 +1,291 @@
-internal import Compression
 internal import ConnectorKit
 internal import CoreTypes
 
-/// Reads files that are followed, one after the other: each to where it ended when it was looked at.
-///
-/// No file is open but the one that is being read.
-final class FollowingReader: StreamReader {
-    private struct FileSplit {
-        let name: String
+/// Reads followed files one at a time, the oldest first, each up to the end that the last scan found.
+final class FollowingReader: FileStreamReader {
+    private struct OpenSplit {
+        let index: Int
 
-        /// The next byte to read, and whether the record there was read before.
-        var next: Int64
-        var skipsFirst: Bool
+        /// The file as of the scan before it was opened.
+        let file: TrackedFile
+        let content: ContentReader
+    }
 
-        /// The position behind the last message, or at which reading began.
-        var end: Int64
-        var isPaused = false
+    /// Consecutive messages of the last block that come from one file.
+    private struct Run {
+        let index: Int
 
-        /// The file as it was when it was read to its end; nil: it has more.
-        var read: FoundFile?
-        var isGone = false
+        /// The progress before the first of them.
+        let before: FollowedSplit.Progress
+        let window: RecordCutter.Window
     }
 
     private let files: FollowedFiles
-    private let encoding: TextEncoding?
     private let cutter: RecordCutter
-    private let clock: () -> Int64
-    private var splits: [FileSplit] = []
-    private var current: (split: Int, found: FoundFile, file: GrowingFile)?
+    private let readsFolders: Bool
+    private var snapshot = FollowedFiles.Snapshot()
+    private var splits: [FollowedSplit] = []
+    private var current: OpenSplit?
+    private var runs: [Run] = []
 
-    /// Splits that have more to read, the next one last.
-    private var waiting: [Int] = []
-    private var generation = -1
+    /// The splits that have more to read, the next one last.
+    private var queue: [Int] = []
+    private var needsUpdate = false
 
-    /// What keeps a file from being read.
-    private var obstacle: String?
+    /// Why a file can't be read at the moment.
+    private var obstacle: (index: Int, message: String)?
 
-    /// Files whose last line has no end, and since when.
-    private var unended: [Int: (path: String, since: Int64)] = [:]
+    /// The files whose last line has no newline, and since when.
+    private var unterminated: [Int: (path: String, since: Int64)] = [:]
+
+    /// Warnings that are logged together at the end of the poll.
+    private var warnings: [String] = []
+
+    /// The most files that one poll opens.
+    private static let openLimit = 1_024
+
+    /// The most bytes of the header of a CSV file.
+    private static let headerLimit = 1 << 20
+
+    init(_ files: FollowedFiles, ends: RecordEnds, readsFolders: Bool = false) {
+        self.files = files
+        self.cutter = RecordCutter(ends)
+        self.readsFolders = readsFolders
+    }
 
     var warning: String? {
-        if let obstacle = self.obstacle { return obstacle }
-        let now = self.clock()
-        let waiting = self.unended.values.filter { now - $0.since >= FollowingLook.settleMilliseconds }
+        if let message = self.files.unloggedWarning ?? self.obstacle?.message { return message }
+        guard !self.unterminated.isEmpty else { return nil }
+        let now = self.files.clock.now()
+        let waiting = self.unterminated.values.filter { now - $0.since >= FileTracker.settleMilliseconds }
         guard let first = waiting.min(by: { $0.path < $1.path }) else { return nil }
         let others = waiting.count > 1 ? ", and \(waiting.count - 1) more," : ""
         return
             "the last line of '\(first.path)'\(others) has no end, and is read when it has one: end it with a newline"
     }
 
-    /// What is read of a file, before it is cut.
-    private let source = SourceBlock(capacity: 64 << 10)
-
-    /// Files that are opened in one poll at most.
-    private static let openLimit = 1_024
-
-    /// `clock`: Milliseconds that never go back.
-    init(_ files: FollowedFiles, encoding: TextEncoding?, ends: RecordEnds, clock: @escaping () -> Int64) {
-        self.files = files
-        self.encoding = encoding
-        self.cutter = RecordCutter(ends)
-        self.clock = clock
-    }
-
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
-        self.files.recall(splits)
-        for split in splits {
-            // A position lies behind the first byte of the last record.
-            self.splits.append(
-                FileSplit(
-                    name: split.name,
-                    next: max(split.position - 1, 0),
-                    skipsFirst: split.position > 0,
-                    end: split.position
-                )
-            )
-        }
-        self.generation = -1
+        self.files.recall(splits, isRead: true)
+        self.splits += splits.map(FollowedSplit.init)
+        self.needsUpdate = true
     }
 
     func setPaused(_ split: Int, _ isPaused: Bool) throws(ConnectorError) {
         self.splits[split].isPaused = isPaused
-        if isPaused, self.current?.split == split { self.current = nil }
-        if !isPaused { self.generation = -1 }
+        if isPaused, self.current?.index == split { self.current = nil }
+        if !isPaused { self.needsUpdate = true }
     }
 
     func poll(into block: MessageBlock) throws(ConnectorError) {
         block.removeAll()
-        try self.files.refresh(now: self.clock())
-        self.findGrown()
+        self.runs.removeAll(keepingCapacity: true)
+        defer {
+            self.files.warn(self.warnings)
+            self.warnings = []
+        }
+        try self.files.refresh()
+        self.update()
         self.cutter.startBlock()
         var openedCount = 0
-        // Of small files many fill a block.
         while !block.isFull, self.cutter.hasRoom {
-            if self.current == nil {
-                guard openedCount < Self.openLimit, let next = self.waiting.popLast() else { return }
-                openedCount += 1
-                try self.open(next)
-            } else {
-                try self.read(into: block)
-            }
-        }
-    }
-
-    /// Looks through the files where somebody has looked at the disk.
-    private func findGrown() {
-        let generation = self.files.generation
-        guard generation != self.generation else { return }
-        self.generation = generation
-        let current = self.current?.split
-        var grown: [(split: Int, found: FoundFile)] = []
-        for (index, file) in self.files.files(named: self.splits.map(\.name)).enumerated() {
-            guard let file else { continue }
-            self.splits[index].isGone = file.isGone
-            guard !file.isGone, !self.splits[index].isPaused, index != current else { continue }
-            if let read = self.splits[index].read, read.size == file.found.size, read.modified == file.found.modified {
+            if let current = self.current {
+                try self.read(current, into: block)
                 continue
             }
-            self.splits[index].read = nil
-            grown.append((index, file.found))
+            guard openedCount < Self.openLimit, let next = self.queue.popLast() else { return }
+            openedCount += 1
+            try self.open(next)
         }
-        // The oldest is read first: records come in about the order of their times.
-        grown.sort { ($0.found.modified, $0.found.path) > ($1.found.modified, $1.found.path) }
-        self.waiting = grown.map(\.split)
     }
 
-    private func open(_ split: Int) throws(ConnectorError) {
-        guard !self.splits[split].isPaused,
-            let found = self.files.files(named: [self.splits[split].name])[0]?.found,
-            // Another one may have its name by now: the next look says where it is.
-            let now = FoundFile(path: found.path), now.inode == found.inode
-        else { return }
-        let state = self.splits[split]
-        let file = try GrowingFile(found.path, from: state.next, encoding: self.encoding, block: self.source)
-        var header: [UInt8] = []
-        if self.cutter.wantsHeader, state.next > 0 {
-            header = try GrowingFile.firstLine(of: found.path, self.encoding, block: SourceBlock(capacity: 64 << 10))
-        }
-        self.cutter.begin(at: state.next, skipsFirst: state.skipsFirst, header: header)
-        self.current = (split, now, file)
-    }
-
-    /// Hands out records of the open file, and closes it at its end.
-    private func read(into block: MessageBlock) throws(ConnectorError) {
-        guard let (split, found, file) = self.current else { return }
-        let first = block.count
-        self.cutter.cut(into: block, split: split, isAtEnd: false)
-        if block.count > first || !self.cutter.hasRoom {
-            self.note(block, of: split, from: first)
-        } else if file.isPlain, self.cutter.position > found.size, !self.waiting.isEmpty {
-            // One to which somebody writes without a pause mustn't keep others waiting.
-            self.finish(split, found, isWhole: true)
-        } else {
-            do {
-                let count = try unsafe file.read(into: self.cutter.room(of: found.path))
-                self.cutter.add(count)
-                try self.cutter.checkIsOfLines(found.path)
-                self.cutter.cut(into: block, split: split, isAtEnd: count == 0)
-                self.note(block, of: split, from: first)
-                if count == 0, block.count == first, !self.cutter.isFull { self.finish(split, found, isWhole: true) }
-            } catch {
-                guard case .truncated? = error.cause as? CompressionError else { throw error }
-                // Somebody may still be writing it.
-                self.obstacle = error.message
-                self.finish(split, found, isWhole: false)
+    /// Takes the result of the last scan, and queues the files that have more to read.
+    private func update() {
+        let snapshot = self.files.snapshot(after: self.snapshot.number)
+        guard snapshot != nil || self.needsUpdate else { return }
+        (self.snapshot, self.needsUpdate) = (snapshot ?? self.snapshot, false)
+        var ready: [(time: Int64, index: Int)] = []
+        for index in self.splits.indices {
+            guard let number = self.snapshot.indexByName[self.splits[index].name] else { continue }
+            let file = self.snapshot.files[number]
+            self.splits[index].update(file)
+            guard index != self.current?.index else { continue }
+            if file.state == .gone {
+                if let warning = self.splits[index].retireIfGone() { self.warnings.append(warning) }
+                self.unterminated[index] = nil
+                if self.obstacle?.index == index { self.obstacle = nil }
+            }
+            if self.splits[index].hasMoreToRead, !self.splits[index].isPaused {
+                ready.append((file.contentTime, index))
             }
         }
+        self.queue = ready.sorted { $0 > $1 }.map(\.index)
     }
 
-    /// Takes down how far the records in the block are.
-    private func note(_ block: MessageBlock, of split: Int, from first: Int) {
-        guard block.count > first else { return }
-        self.splits[split].end = block[block.count - 1].position + 1
-        self.splits[split].next = self.cutter.position
-        self.splits[split].skipsFirst = false
-        self.obstacle = nil
-        self.tell(split)
-    }
+    // MARK: Reading
 
-    /// Says how far a file was read, by which a copy of it is known.
-    private func tell(_ split: Int) {
-        let tail = self.cutter.lastBytes
-        guard !tail.isEmpty else { return }
-        self.files.note(
-            self.splits[split].name,
-            FollowedFile.Reading(position: self.cutter.position, tail: tail)
-        )
-    }
-
-    private func finish(_ split: Int, _ found: FoundFile, isWhole: Bool) {
-        let next = self.cutter.position
-        if !self.splits[split].skipsFirst || next > self.splits[split].next {
-            self.splits[split].next = next
-            self.splits[split].skipsFirst = false
+    private func open(_ index: Int) throws(ConnectorError) {
+        guard !self.splits[index].isPaused, let file = self.splits[index].file, let found = file.file else { return }
+        guard !self.splits[index].isComplete else { return self.drain(index, file, hasRest: false) }
+        var cursor = self.splits[index].progress.cursor
+        let start = file.record.head.offset
+        if cursor.offset < start {
+            if cursor.offset > 0, cursor.skip == .nothing, self.splits[index].progress.position > 0 {
+                let range = "bytes \(cursor.offset) to \(start) of '\(file.record.location)'"
+                self.warnings.append("\(range) were replaced by zeros before they were read")
+            }
+            cursor = ReadCursor(offset: start)
         }
-        self.splits[split].read = found
-        self.unended[split] = isWhole && self.cutter.hasRest ? (found.path, self.clock()) : nil
-        self.current = nil
-        if isWhole { self.tell(split) }
+        let disk = DiskInspector(held: self.snapshot.held, encoding: self.files.encoding)
+        do throws(ConnectorError) {
+            // If the file has moved or was rewritten, the next scan finds out where its content is.
+            guard let content = try disk.open(found, blockBytes: ContentReader.blockBytes),
+                content.kind == file.record.kind,
+                content.kind == .plain || file.record.match(found, on: disk, checksAnchor: false) == .full
+            else { return }
+            if let error = content.formatError { throw error }
+            var header: [UInt8] = []
+            if self.cutter.wantsHeader, cursor.offset > start { header = try self.header(of: found, at: start, disk) }
+            try content.seek(to: max(start, cursor.offset - Int64(ByteDigest.anchorLimit)))
+            let preceding = try content.read(count: min(Int(cursor.offset - content.position), ByteDigest.anchorLimit))
+            // A compressed copy may end before the cursor.
+            guard content.position == cursor.offset else {
+                return content.kind == .plain ? () : self.drain(index, file, hasRest: false)
+            }
+            self.cutter.begin(at: cursor, preceding: preceding, header: header)
+            self.current = OpenSplit(index: index, file: file, content: content)
+        } catch {
+            try self.suspend(index, file, after: error)
+        }
     }
+
+    /// Returns the first record of a CSV file with its newline.
+    private func header(of file: DiskFile, at start: Int64, _ disk: DiskInspector) throws(ConnectorError) -> [UInt8] {
+        guard let content = try disk.open(file, blockBytes: ContentReader.headBlockBytes) else { return [] }
+        try content.seek(to: start)
+        var header: [UInt8] = []
+        var isQuoted = false
+        while header.count < Self.headerLimit {
+            let bytes = try content.read(count: ContentReader.headBlockBytes)
+            if bytes.isEmpty { break }
+            let end = bytes.firstIndex { byte in
+                if byte == UInt8(ascii: "\"") { isQuoted.toggle() }
+                return byte == UInt8(ascii: "\n") && !isQuoted
+            }
+            header += bytes[...(end ?? bytes.count - 1)]
+            if end != nil { break }
+        }
+        return header.starts(with: RecordCutter.byteOrderMark) ? Array(header.dropFirst(3)) : header
+    }
+
+    /// Delivers records of the open file, and closes it at its end.
+    private func read(_ open: OpenSplit, into block: MessageBlock) throws(ConnectorError) {
+        let (path, content) = (open.file.record.location, open.content)
+        guard !self.cut(open, into: block, isAtEnd: false), self.cutter.hasRoom else { return }
+        do throws(ConnectorError) {
+            var room = try unsafe self.cutter.room(of: path)
+            if content.kind == .plain {
+                let rest = Int(clamping: max(open.file.readableLength - content.position, 0))
+                unsafe room = UnsafeMutableRawBufferPointer(rebasing: room.prefix(rest))
+            }
+            let count = try unsafe content.read(into: room)
+            if content.kind == .plain, room.count > 0 {
+                // If the file was truncated, the next scan finds out where its content is.
+                guard count == room.count, try Self.isIntact(open) else { return self.current = nil }
+            }
+            self.cutter.add(count)
+            try self.cutter.checkIsOfLines(path)
+            guard !self.cut(open, into: block, isAtEnd: count == 0), count == 0, !self.cutter.isFull else { return }
+            self.drain(open.index, open.file, hasRest: self.cutter.hasRest)
+        } catch {
+            try self.suspend(open.index, open.file, after: error)
+        }
+    }
+
+    /// Whether a plain file still has its fingerprint, which shows that it was not truncated before the last read.
+    private static func isIntact(_ open: OpenSplit) throws(ConnectorError) -> Bool {
+        let position = open.content.position
+        for case let digest? in [open.file.record.head, open.file.record.anchor] {
+            try open.content.seek(to: digest.offset)
+            guard digest.matches(try open.content.read(count: digest.length)) else { return false }
+        }
+        try open.content.seek(to: position)
+        return true
+    }
+
+    /// Moves complete records to the block, and returns whether there were any.
+    private func cut(_ open: OpenSplit, into block: MessageBlock, isAtEnd: Bool) -> Bool {
+        let (count, before) = (block.count, self.splits[open.index].progress)
+        self.cutter.cut(into: block, split: open.index, isAtEnd: isAtEnd, isLast: isAtEnd && open.file.isFinal)
+        let hasRecords = block.count > count
+        let cursor = self.cutter.cursor
+        guard hasRecords || cursor != before.cursor else { return false }
+        let window = self.cutter.window
+        self.splits[open.index].progress = FollowedSplit.Progress(
+            position: hasRecords ? block[block.count - 1].position + 1 : before.position,
+            cursor: cursor,
+            anchor: self.cutter.anchor(before: cursor.offset, in: window)
+        )
+        if hasRecords { self.runs.append(Run(index: open.index, before: before, window: window)) }
+        return hasRecords
+    }
+
+    private func drain(_ index: Int, _ file: TrackedFile, hasRest: Bool) {
+        if let warning = self.splits[index].drain(file, hasRest: hasRest) { self.warnings.append(warning) }
+        self.unterminated[index] = hasRest ? (file.record.location, self.files.clock.now()) : nil
+        if self.obstacle?.index == index { self.obstacle = nil }
+        self.files.send(.drained(name: file.name, file.version, anchor: self.splits[index].progress.anchor))
+        self.current = nil
+        // A scan may have found more while the file was open.
+        if self.splits[index].hasMoreToRead { self.queue.insert(index, at: 0) }
+    }
+
+    /// Leaves a compressed file that is still being written until it changes, and rethrows any other error.
+    private func suspend(_ index: Int, _ file: TrackedFile, after error: ConnectorError) throws(ConnectorError) {
+        guard error.isTruncation else { throw error }
+        self.drain(index, file, hasRest: true)
+        self.unterminated[index] = nil
+        self.obstacle = (index, error.message)
+    }
+
+    // MARK: State
+
+    func checkpointName(of split: Int, at position: Int64) -> String {
+        guard position != self.splits[split].progress.position,
+            let run = self.runs.last(where: { $0.index == split && $0.before.position <= position })
+        else { return self.splits[split].currentName() }
+        // The checkpoint is in the middle of the last block.
+        var progress = run.before
+        if position > progress.position {
+            let anchor = self.cutter.anchor(before: position, in: run.window)
+            progress = FollowedSplit.Progress(
+                position: position,
+                cursor: ReadCursor(position: position),
+                anchor: anchor
+            )
+        }
+        return self.splits[split].name(at: progress, isCurrent: false)
+    }
+
+    func place(of split: Int) -> SplitPlace {
+        let path = FileBookmark.path(in: self.splits[split].name)
+        return SplitPlace(file: path, fields: self.readsFolders ? FolderFields.of(path: path) : [])
+    }
+
+    func isRetired(_ split: Int) -> Bool { self.splits[split].isRetired }
 
     func endPosition(of split: Int) -> Int64? {
-        // A copy of the whole would cost more than all else that is done for a silent file.
-        self.splits[split].read != nil || self.splits[split].isGone ? self.splits[split].end : nil
+        self.splits[split].isCaughtUp && split != self.current?.index ? self.splits[split].progress.position : nil
     }
 
-    func advance(of split: Int) -> SplitAdvance {
-        self.endPosition(of: split) == nil ? .reading : .caughtUp
-    }
+    func advance(of split: Int) -> SplitAdvance { self.endPosition(of: split) == nil ? .reading : .caughtUp }
 
-    /// Nobody outside watches how far files are read.
+    /// Files have no consumer offsets to publish.
     func publish(_ positions: [StreamSplit]) {}
 
     func close() {
         self.current = nil
-        self.waiting = []
-    }
-}
-
-/// A file that somebody may be writing to, from some position to where it ends by now.
-final class GrowingFile {
-    private let reader: any SourceReader
-    private let block: SourceBlock
-    private var offset = 0
-
-    /// `block`: Memory that nobody else uses meanwhile.
-    init(
-        _ path: String,
-        from position: Int64,
-        encoding: TextEncoding?,
-        block: SourceBlock
-    ) throws(ConnectorError) {
-        block.count = 0
-        self.block = block
-        let split = Split(id: SplitID(rawValue: 0), resource: path, start: position, end: nil, weightBytes: 0)
-        self.reader = try SplitOpening(split: split, framing: .stream, encoding: encoding).makeGrowingReader()
-    }
-
-    deinit {
-        self.reader.close()
-    }
-
-    /// Whether positions are those of the file.
-    var isPlain: Bool { self.reader is FramedReader<UnsizedSupply> }
-
-    /// - Returns: How many bytes there were; 0 at the end.
-    func read(into room: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
-        if self.offset == self.block.count {
-            self.offset = 0
-            guard try self.reader.poll(into: self.block) == .block else { return 0 }
-        }
-        let count = min(room.count, self.block.count - self.offset)
-        unsafe room.copyMemory(from: UnsafeRawBufferPointer(start: self.block.base + self.offset, count: count))
-        self.offset += count
-        return count
-    }
-
-    /// Bytes of a line of names at most.
-    private static let headerLimit = 1 << 20
-
-    /// The first record of a file of CSV with its end, which names the fields.
-    static func firstLine(
-        of path: String,
-        _ encoding: TextEncoding?,
-        block: SourceBlock
-    ) throws(ConnectorError) -> [UInt8] {
-        let file = try GrowingFile(path, from: 0, encoding: encoding, block: block)
-        let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.headerLimit, alignment: 64)
-        defer { unsafe memory.deallocate() }
-        var (filled, searched, isQuoted) = (0, 0, false)
-        while filled < memory.count {
-            let count = try unsafe file.read(into: UnsafeMutableRawBufferPointer(rebasing: memory[filled...]))
-            if count == 0 { break }
-            filled += count
-            while searched < filled {
-                let byte = unsafe memory[searched]
-                searched += 1
-                if byte == UInt8(ascii: "\"") { isQuoted.toggle() }
-                guard byte == UInt8(ascii: "\n"), !isQuoted else { continue }
-                let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
-                let start = unsafe memory[0..<searched].starts(with: mark) ? mark.count : 0
-                return unsafe Array(memory[start..<searched])
-            }
-        }
-        return unsafe Array(memory[0..<filled])
+        self.queue = []
+        self.snapshot = FollowedFiles.Snapshot()
+        self.files.releaseFiles()
     }
 }

@@ -1,44 +1,53 @@
 internal import ConnectorKit
 
-/// Files that grow and come while a stream runs: `distributed-files` with `:follow true`.
+/// The source for `distributed-files` with `:follow true`, whose files grow and appear while the stream runs.
 ///
-/// Each file is a split, whose positions are bytes as they are read, decompressed and in UTF-8.
-struct FollowingSource: StreamSource {
+/// Each file is a split. Positions are offsets in its content, after decompression and conversion to UTF-8.
+struct FollowingSource: WarningSource {
     private let patterns: [String]
-    private let encoding: TextEncoding?
     private let ends: RecordEnds
+    private let readsFolders: Bool
     private let files: FollowedFiles
 
-    init(patterns: [String], isRecursive: Bool?, encoding: TextEncoding?, ends: RecordEnds) {
+    init(
+        patterns: [String],
+        isRecursive: Bool?,
+        encoding: TextEncoding?,
+        ends: RecordEnds,
+        readsFolders: Bool = false,
+        startsAtEnd: Bool = false
+    ) {
         self.patterns = patterns
-        self.encoding = encoding
         self.ends = ends
-        self.files = FollowedFiles(patterns: patterns, isRecursive: isRecursive, encoding: encoding)
+        self.readsFolders = readsFolders
+        self.files = FollowedFiles(
+            patterns: patterns,
+            isRecursive: isRecursive,
+            encoding: encoding,
+            startsAtEnd: startsAtEnd
+        )
     }
 
     var summary: String { self.patterns.joined(separator: ", ") }
 
     var discoveryMilliseconds: Int64 { 500 }
 
-    func title(ofSplit name: String) -> String { FileMark.parse(name)?.path ?? name }
+    func title(ofSplit name: String) -> String { FileBookmark.path(in: name) }
 
-    func recall(_ splits: [StreamSplit]) { self.files.recall(splits) }
+    func recall(_ splits: [StreamSplit]) { self.files.recall(splits, isRead: false) }
+
+    func logWarnings(to log: @escaping @Sendable (String) -> Void) { self.files.setLog(log) }
 
     func discoverSplits() throws(ConnectorError) -> [StreamSplit] {
         for pattern in self.patterns { try Self.checkDirectory(of: pattern) }
-        return try self.splits(fromFirst: true)
+        return try self.files.discover(all: true)
     }
 
-    /// Only those that nobody was told of: there may be very many.
-    func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.splits(fromFirst: false) }
-
-    private func splits(fromFirst: Bool) throws(ConnectorError) -> [StreamSplit] {
-        try self.files.refresh(now: FollowedFiles.now)
-        return self.files.takeNames(fromFirst: fromFirst).map { StreamSplit(name: $0, position: 0) }
-    }
+    /// Returns only the splits that were not returned before, because there may be very many.
+    func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] { try self.files.discover(all: false) }
 
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader {
-        FollowingReader(self.files, encoding: self.encoding, ends: self.ends) { FollowedFiles.now }
+        FollowingReader(self.files, ends: self.ends, readsFolders: self.readsFolders)
     }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {

@@ -21,6 +21,11 @@ final class RecordCutter {
     private static let blockBytes = 256 << 10
     private static let recordLimit = 16 << 20
 
+    /// The most memory that is needed to tell that a record exceeds the limit.
+    private static let capacityLimit = RecordCutter.recordLimit + 1 + RecordCutter.keptBytes
+
+    static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
+
     /// How much of a table is looked at to find a title, and how much of that is shown.
     private static let headBytes = 4 << 10
     private static let titleLines = 10
@@ -47,8 +52,15 @@ final class RecordCutter {
     /// The position of the first pending byte.
     private(set) var position: Int64 = 0
 
-    /// Whether the first record was handed out before.
-    private var skipsFirst = false
+    /// What is to be skipped at the position.
+    private var skip = ReadCursor.Skip.nothing
+
+    /// The index of the first hole among the pending bytes, and whether the pending bytes continue a hole.
+    private var holeStart: Int?
+    private var isInHole = false
+
+    /// Where reading would have to continue after the records that were cut.
+    var cursor: ReadCursor { ReadCursor(offset: self.position, skip: self.skip) }
 
     /// The line that names the fields, with its end; each record is handed out behind it, since it stands alone.
     private var header: [UInt8] = []
@@ -76,8 +88,8 @@ final class RecordCutter {
     /// Bytes of room for which it is worth going on behind messages that are held.
     private static let leastRoom = 16 << 10
 
-    /// Bytes before the pending ones that are kept for ``lastBytes(_:)``.
-    private static let keptBytes = 64
+    /// Bytes before the pending ones that are kept for ``anchor(before:in:)``.
+    private static let keptBytes = ByteDigest.anchorLimit
 
     /// Nobody needs the messages any more that were handed out.
     func startBlock() {
@@ -91,31 +103,45 @@ final class RecordCutter {
         !self.isFull && (!self.isHeld || self.capacity - self.pending.upperBound >= Self.leastRoom)
     }
 
-    /// Some of the bytes before the pending ones, fewer where not so many were read.
-    var lastBytes: [UInt8] {
-        let start = max(self.resourceStart, self.pending.lowerBound - Self.keptBytes)
-        return unsafe Array(self.memory[start..<self.pending.lowerBound])
+    /// Maps offsets of a resource to memory.
+    ///
+    /// It is valid as long as the messages that were cut before it was taken.
+    struct Window {
+        fileprivate let index: Int
+        fileprivate let offset: Int64
     }
 
-    /// Begins a resource, or goes on in it.
+    var window: Window {
+        Window(index: self.resourceStart, offset: self.position - Int64(self.pending.lowerBound - self.resourceStart))
+    }
+
+    /// Hashes the bytes before an offset up to which records were cut.
+    func anchor(before offset: Int64, in window: Window) -> ByteDigest {
+        let end = window.index + Int(offset - window.offset)
+        let start = max(window.index, end - Self.keptBytes)
+        return unsafe ByteDigest(of: self.memory[start..<end], at: offset - Int64(end - start))
+    }
+
+    /// Begins a resource, or continues in it.
     ///
     /// - Parameters:
-    ///   - position: Of the next byte that is added.
-    ///   - skipsFirst: Whether the record there was handed out before.
-    ///   - header: The first line where reading doesn't begin with it.
-    func begin(at position: Int64, skipsFirst: Bool, header: [UInt8] = []) {
-        let start = self.isHeld ? self.pending.upperBound : 0
-        self.resourceStart = start
+    ///   - cursor: The offset of the next byte that is added, and what to skip there.
+    ///   - preceding: The bytes before that offset, at most those of an anchor.
+    ///   - header: The first line, if reading does not begin with it.
+    func begin(at cursor: ReadCursor, preceding: [UInt8] = [], header: [UInt8] = []) {
+        self.resourceStart = self.isHeld ? self.pending.upperBound : 0
+        unsafe UnsafeMutableRawBufferPointer(rebasing: self.memory[self.resourceStart...]).copyBytes(from: preceding)
+        let start = self.resourceStart + preceding.count
         self.pending = start..<start
         self.searched = start
         self.isQuoted = false
-        self.position = position
-        self.skipsFirst = skipsFirst
+        (self.position, self.skip) = (cursor.offset, cursor.skip)
+        (self.holeStart, self.isInHole) = (nil, false)
         self.header = header
         self.needsHeader = self.hasHeader && header.isEmpty
     }
 
-    /// Where to put what is read next; a record that has no end within the limit is an error.
+    /// Returns the memory for the next bytes, or throws if a CSV header or a quoted field has no end within the limit.
     func room(of resource: String) throws(ConnectorError) -> UnsafeMutableRawBufferPointer {
         guard !self.isHeld else {
             return unsafe UnsafeMutableRawBufferPointer(rebasing: self.memory[self.pending.upperBound...])
@@ -123,14 +149,14 @@ final class RecordCutter {
         let margin = min(Self.keptBytes, self.pending.lowerBound - self.resourceStart)
         let start = self.pending.lowerBound - margin
         let kept = self.pending.count + margin
+        guard self.pending.count <= Self.recordLimit else {
+            let message =
+                "can't read '\(resource)': a record is longer than \(Self.recordLimit) bytes at byte \(self.position); "
+                + "look for a quote that isn't closed"
+            throw ConnectorError(.user, retry: .never, message)
+        }
         if kept == self.capacity {
-            guard kept < Self.recordLimit else {
-                let message =
-                    "can't read '\(resource)': a record is longer than \(Self.recordLimit) bytes at byte \(self.position); "
-                    + "is it really a file of lines?"
-                throw ConnectorError(.user, retry: .never, message)
-            }
-            self.capacity = min(kept * 2, Self.recordLimit)
+            self.capacity = min(kept * 2, Self.capacityLimit)
             let larger = UnsafeMutableRawBufferPointer.allocate(byteCount: self.capacity, alignment: 64)
             unsafe larger.copyMemory(from: UnsafeRawBufferPointer(self.memory))
             unsafe self.memory.deallocate()
@@ -138,6 +164,7 @@ final class RecordCutter {
         } else if start > 0, let base = unsafe self.memory.baseAddress {
             unsafe memmove(base, base + start, kept)
             self.searched = max(self.searched - start, margin)
+            self.holeStart = self.holeStart.map { $0 - start }
             self.resourceStart = 0
             self.pending = margin..<kept
         }
@@ -146,8 +173,25 @@ final class RecordCutter {
 
     /// Takes on what was read into the room.
     func add(_ count: Int) {
+        // The earlier bytes may end with the first part of a hole.
+        let unsearched = self.pending.upperBound - ZeroHole.minimum
         self.pending = self.pending.lowerBound..<self.pending.upperBound + count
         self.skipMark()
+        if self.holeStart == nil { self.findHole(from: max(unsearched, self.pending.lowerBound)) }
+    }
+
+    private func findHole(from start: Int) {
+        guard let base = unsafe self.memory.baseAddress else { return }
+        self.holeStart = unsafe ZeroHole.first(in: base, from: start, to: self.pending.upperBound)
+    }
+
+    /// Skips the zeros of a hole at the position.
+    private func skipHole() {
+        guard let base = unsafe self.memory.baseAddress else { return }
+        self.take(through: unsafe ZeroHole.end(in: base, from: self.pending.lowerBound, to: self.pending.upperBound))
+        (self.isInHole, self.isQuoted) = (self.pending.isEmpty, false)
+        if self.skip == .restOfLine { self.skip = .nothing }
+        self.findHole(from: self.pending.lowerBound)
     }
 
     /// Sees that the first value of JSON doesn't go over several lines, as pretty-printed ones do.
@@ -190,7 +234,7 @@ final class RecordCutter {
 
     /// Leaves out a byte order mark at the beginning of a resource.
     private func skipMark() {
-        let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
+        let mark = Self.byteOrderMark
         guard self.position == 0, self.pending.count >= mark.count,
             unsafe self.memory[self.pending.lowerBound..<self.pending.lowerBound + mark.count].elementsEqual(mark)
         else { return }
@@ -211,14 +255,18 @@ final class RecordCutter {
     /// `isAtEnd`: Nothing more is there at the moment. `isLast`: Nothing will ever be, so that the rest is a record.
     func cut(into block: MessageBlock, split: Int, isAtEnd: Bool, isLast: Bool = false) {
         while !block.isFull {
+            if self.isInHole || self.holeStart == self.pending.lowerBound { self.skipHole() }
             let start = self.pending.lowerBound
             let rest = isLast && self.hasRest ? self.pending.upperBound : nil
-            guard let end = self.end(isAtEnd: isAtEnd) ?? rest else { return }
+            // A hole ends the line that it interrupts.
+            guard let end = self.end(isAtEnd: isAtEnd) ?? self.holeStart ?? rest else {
+                return self.cutOversizedLine(into: block, split: split)
+            }
             var last = end
             if last > start, unsafe self.memory[last - 1] == UInt8(ascii: "\n") { last -= 1 }
             if last > start, unsafe self.memory[last - 1] == UInt8(ascii: "\r") { last -= 1 }
-            if self.skipsFirst {
-                self.skipsFirst = false
+            if self.skip != .nothing {
+                self.skip = .nothing
             } else if self.needsHeader {
                 self.header = unsafe Array(self.memory[start..<last]) + [UInt8(ascii: "\n")]
                 self.needsHeader = false
@@ -240,6 +288,31 @@ final class RecordCutter {
             }
             self.take(through: end)
         }
+    }
+
+    /// Delivers the beginning of a line that exceeds the limit, and discards the rest of it as it arrives.
+    private func cutOversizedLine(into block: MessageBlock, split: Int) {
+        if self.skip != .restOfLine {
+            // An open quote may have swallowed any number of records, so that `room` fails instead.
+            guard self.pending.count > Self.recordLimit, !self.needsHeader, self.endOfLine(from: 0) == nil else {
+                return
+            }
+            if self.skip == .nothing {
+                let excerpt = unsafe self.memory[self.pending].prefix(SourceBlock.oversizedExcerptBytes)
+                var message = unsafe StreamMessage(
+                    value: UnsafeRawBufferPointer(rebasing: excerpt),
+                    key: nil,
+                    timestamp: nil,
+                    position: self.position,
+                    split: split
+                )
+                message.exceededLimit = Int32(Self.recordLimit)
+                block.append(message)
+                self.isHeld = true
+            }
+            (self.skip, self.isQuoted) = (.restOfLine, false)
+        }
+        self.take(through: self.pending.upperBound)
     }
 
     /// The record as it is handed out; nil where there is no room for it behind others.
@@ -269,27 +342,30 @@ final class RecordCutter {
 
     /// Behind the first pending record; nil where none is whole.
     private func end(isAtEnd: Bool) -> Int? {
-        if let end = self.ends.isQuoting ? self.endOutsideQuotes() : self.endOfLine() { return end }
-        guard self.ends == .json, isAtEnd,
+        let isQuoting = self.ends.isQuoting && self.skip != .restOfLine
+        if let end = isQuoting ? self.endOutsideQuotes() : self.endOfLine(from: self.searched) { return end }
+        guard self.ends == .json, isAtEnd, self.holeStart == nil, self.skip != .restOfLine,
             unsafe JSONEnd.isWhole(UnsafeRawBufferPointer(rebasing: self.memory[self.pending]))
         else { return nil }
         return self.pending.upperBound
     }
 
-    private func endOfLine() -> Int? {
+    private func endOfLine(from start: Int) -> Int? {
+        let limit = self.holeStart ?? self.pending.upperBound
         let end = unsafe Newline.first(
             in: UnsafeRawPointer(self.memory.baseAddress),
-            from: max(self.searched, self.pending.lowerBound),
-            to: self.pending.upperBound
+            from: max(start, self.pending.lowerBound),
+            to: limit
         )
-        self.searched = end.map { $0 + 1 } ?? self.pending.upperBound
+        self.searched = end.map { $0 + 1 } ?? limit
         return end.map { $0 + 1 }
     }
 
     private func endOutsideQuotes() -> Int? {
         var index = max(self.searched, self.pending.lowerBound)
         defer { self.searched = index }
-        while index < self.pending.upperBound {
+        let limit = self.holeStart ?? self.pending.upperBound
+        while index < limit {
             let byte = unsafe self.memory[index]
             index += 1
             if byte == UInt8(ascii: "\"") { self.isQuoted = !self.isQuoted && self.opensField(at: index - 1) }

@@ -1,0 +1,190 @@
+"""Followed files, holes of zeros and oversized lines. RotationModelTests covers rotations in depth."""
+import gzip
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+import tarfile
+import tempfile
+import unittest
+
+import serving
+from harness import ROOT, WEIR
+
+OVERSIZED = b"x" * (17 << 20)
+
+
+def entries(first, end):
+    return [f"entry {number:04} of the log" for number in range(first, end)]
+
+
+def text(first, end):
+    return "".join(line + "\n" for line in entries(first, end)).encode()
+
+
+def stream(source='"logs/app.log" :follow true', options="", body="line"):
+    source += "" if ":format" in source else " :format 'text"
+    return f"""(define-stream-processor lines :source (distributed-files {source}) :sink (stdout)
+                 :time (lambda (line) 1700000000000) {options} (map (lambda (line) {body})))"""
+
+
+def batch(source='"logs/app.log"', options="", key="line"):
+    return f"""(define-mapreduce lines :input (distributed-files {source}) :output (stdout) {options}
+                 :map (lambda (line) (emit {key} 1)))"""
+
+
+class InDirectory(unittest.TestCase):
+    def setUp(self):
+        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.log = self.directory / "logs/app.log"
+        self.log.parent.mkdir()
+
+    def append(self, data, name="logs/app.log"):
+        path = self.directory / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        with path.open("ab") as file:
+            file.write(data)
+
+    def compress_log(self, name):
+        self.append(gzip.compress(self.log.read_bytes()), name)
+        self.log.unlink()
+
+    def run_program(self, program, *options, code=0, stdin=b""):
+        (self.directory / "job.fl").write_text(program)
+        done = subprocess.run([WEIR, "run", "job.fl", *options], cwd=self.directory, input=stdin, capture_output=True, timeout=60)
+        self.notes = done.stderr.decode()
+        self.assertEqual(done.returncode, code, self.notes)
+        return sorted(done.stdout.decode().splitlines())
+
+    def resume(self, program, *options, code=0):
+        return self.run_program(program, "--state", "state", "--resume", "--until-idle", "100ms", *options, code=code)
+
+
+class Rotations(InDirectory):
+    def test_generations_that_are_compressed_while_the_stream_is_stopped_are_read_once(self):
+        self.append(text(0, 2))
+        self.assertEqual(self.resume(stream()), entries(0, 2))
+        self.append(text(2, 100))
+        self.assertEqual(self.resume(stream()), entries(2, 100))
+        self.append(text(100, 110)[:-1])
+        self.compress_log("logs/app.log.2.gz")
+        self.append(text(110, 120))
+        self.compress_log("logs/app.log.1.gz")
+        self.append(text(120, 130))
+
+        self.assertEqual(self.resume(stream()), entries(100, 130))
+        self.assertNotIn("warning", self.notes)
+
+    def test_a_log_that_is_removed_without_a_copy_gets_one_warning(self):
+        self.append(text(0, 2))
+        self.resume(stream())
+        self.log.unlink()
+        self.append(text(5, 6))
+
+        self.assertEqual(self.resume(stream()), entries(5, 6))
+        self.assertIn("warning: stream lines: 'logs/app.log' was removed or truncated", self.notes)
+        self.assertIn("after byte 44 is lost", self.notes)
+        self.assertEqual(self.resume(stream()), [])
+        self.assertNotIn("warning", self.notes)
+
+    def test_worker_processes_follow_copytruncate_behind_a_symbolic_link(self):
+        self.append(text(0, 10))
+        (self.directory / "service.log").symlink_to("logs/app.log")
+        (self.directory / "job.fl").write_text(stream('"service.log" :follow true'))
+        output = self.directory / "_output"
+        process = subprocess.Popen([WEIR, "run", "job.fl", "--processes", "2", "--parallelism", "2", "--quiet"], cwd=self.directory,
+                                   stdin=subprocess.DEVNULL, stdout=self.enterContext(output.open("wb")))
+        self.addCleanup(process.wait)
+        self.addCleanup(process.terminate)
+        serving.eventually(lambda: len(output.read_text().splitlines()) >= 10, "the first lines are read")
+
+        self.append(text(10, 20))
+        shutil.copy(self.log, self.directory / "logs/app.log.1")
+        os.truncate(self.log, 0)
+        self.append(text(20, 30))
+
+        serving.eventually(lambda: len(output.read_text().splitlines()) >= 30, "all lines are read")
+        self.assertEqual(sorted(output.read_text().splitlines()), entries(0, 30))
+
+    def test_stored_positions_are_resumed_after_a_rotation(self):
+        for version in ["inode-and-head", "fingerprints"]:
+            with self.subTest(version), tarfile.open(ROOT / "Tests/Released/followed-files" / f"{version}.tar.xz") as archive:
+                self.setUp()
+                archive.extractall(self.directory)
+                self.append(text(30, 40))
+                (self.directory / "logs/app.log.1").rename(self.directory / "logs/app.log.2")
+                self.compress_log("logs/app.log.1.gz")
+                self.append(text(40, 50))
+
+                self.assertEqual(self.resume((self.directory / "job.fl").read_text()), entries(30, 50))
+                self.assertNotIn("warning", self.notes)
+
+
+class Options(InDirectory):
+    def test_from_latest_skips_only_what_exists_at_the_first_start(self):
+        program = stream('"logs" :follow true :from \'latest')
+        self.append(text(0, 10))
+        self.append(gzip.compress(text(10, 20)), "logs/old.gz")
+        self.assertEqual(self.resume(program), [])
+        self.append(text(20, 22))
+        self.append(text(22, 24), "logs/later.log")
+
+        self.assertEqual(self.resume(program), entries(20, 24))
+
+    def test_from_needs_follow(self):
+        self.append(text(0, 1))
+
+        self.run_program(stream('"logs" :from \'latest'), code=1)
+
+        self.assertIn(":from applies only with :follow true", self.notes)
+
+    def test_records_have_their_file_and_the_fields_of_their_folders(self):
+        for kind, first, second in [("'json", b'{"n":1}\n', b'{"n":2}\n'), ("'csv :header true", b"n\n1\n", b"n\n2\n")]:
+            with self.subTest(kind):
+                self.setUp()
+                self.append(first, "logs/day=mon/a")
+                self.append(second, "logs/day=tue/b")
+                source = f'"logs" :follow true :folders true :format {kind}'
+                program = stream(source, body='(str (source-file) " " (get line :day) " " (get line :n))')
+
+                self.assertEqual(self.resume(program, "--parallelism", "1"), ["logs/day=mon/a mon 1", "logs/day=tue/b tue 2"])
+
+
+class DamagedLines(InDirectory):
+    def test_holes_are_skipped_by_every_reader(self):
+        data = bytes(20 << 20) + text(0, 2) + bytes(4096) + text(2, 4)[:-1] + bytes(100) + text(4, 6)
+        self.append(data)
+
+        self.assertEqual(self.run_program(batch()), [line + "\t1" for line in entries(0, 6)])
+        self.assertEqual(self.run_program(stream('"logs/app.log"')), entries(0, 6))
+        self.assertEqual(self.resume(stream()), entries(0, 6))
+
+    def test_an_oversized_line_is_skipped_by_every_reader_if_the_program_says_so(self):
+        data = text(0, 2) + OVERSIZED + b"\n" + text(2, 4)
+        self.append(data)
+        skip = ":on-error 'skip"
+        piped = stream("", skip).replace("distributed-files", "stdin")
+
+        self.assertEqual(self.run_program(batch(options=skip)), [line + "\t1" for line in entries(0, 4)])
+        self.assertEqual(self.run_program(stream('"logs/app.log"', skip)), entries(0, 4))
+        self.assertEqual(self.run_program(piped, stdin=data), entries(0, 4))
+        self.assertEqual(self.resume(stream(options=skip)), entries(0, 4))
+        self.assertIn("offset 44: the line is longer than 16777216 bytes", self.notes)
+
+    def test_an_oversized_line_of_json_is_skipped(self):
+        self.append(b'{"n":1}\n' + json.dumps({"n": OVERSIZED.decode()}).encode() + b'\n{"n":3}\n')
+
+        lines = self.run_program(batch("\"logs/app.log\" :format 'json", ":on-error 'skip", "(get line :n)"))
+
+        self.assertEqual(lines, ["1\t1", "3\t1"])
+
+    def test_an_oversized_line_fails_by_default_with_advice(self):
+        self.append(text(0, 2) + OVERSIZED + b"\n")
+
+        for program in [batch(), stream()]:
+            self.run_program(program, code=1)
+
+            self.assertIn("logs/app.log, offset 44", self.notes)
+            self.assertIn("the line is longer than 16777216 bytes", self.notes)
+            self.assertIn(":on-error 'skip", self.notes)

@@ -1,0 +1,64 @@
+/// The hash of a range of a file's content, after decompression and conversion to UTF-8.
+struct ByteDigest: Hashable, Sendable {
+    /// The most bytes that the digest of a file's head covers.
+    static let headLimit = 4_096
+
+    /// The most bytes that an anchor covers, which is the digest of the bytes before a position.
+    static let anchorLimit = 256
+
+    let offset: Int64
+    let length: Int
+    let hash: UInt64
+
+    var end: Int64 { self.offset + Int64(self.length) }
+
+    func matches(_ bytes: [UInt8]) -> Bool { ByteDigest(of: bytes, at: self.offset) == self }
+}
+
+extension ByteDigest {
+    init(of bytes: some Collection<UInt8>, at offset: Int64) {
+        var hash = RunningHash()
+        for byte in bytes { hash.add(byte) }
+        self.init(offset: offset, length: bytes.count, hash: hash.value)
+    }
+}
+
+/// The 64-bit FNV-1a hash of Fowler, Noll and Vo, which checkpoints depend on.
+struct RunningHash {
+    private(set) var value: UInt64 = 0xCBF2_9CE4_8422_2325
+
+    mutating func add(_ byte: UInt8) { self.value = (self.value ^ UInt64(byte)) &* 0x100_0000_01B3 }
+}
+
+/// Finds the files whose head is a prefix of some bytes.
+struct HeadIndex: Sendable {
+    /// The most files that are kept for one head; the oldest entry is dropped for a new one.
+    static let collisionLimit = 64
+
+    private var files: [ByteDigest: [Int]] = [:]
+    private var lengths: Set<Int> = []
+
+    mutating func insert(_ file: Int, head: ByteDigest) {
+        guard head.length > 0 else { return }
+        if self.files[head]?.count == Self.collisionLimit { self.files[head]?.removeFirst() }
+        self.files[head, default: []].append(file)
+        self.lengths.insert(head.length)
+    }
+
+    mutating func remove(_ file: Int, head: ByteDigest) {
+        self.files[head]?.removeAll { $0 == file }
+        if self.files[head]?.isEmpty == true { self.files[head] = nil }
+    }
+
+    /// Returns the matching files, those with the longest head first.
+    func files(matching bytes: [UInt8], at offset: Int64) -> [Int] {
+        var hash = RunningHash()
+        var found: [Int] = []
+        for (index, byte) in bytes.enumerated() {
+            hash.add(byte)
+            guard self.lengths.contains(index + 1) else { continue }
+            found += self.files[ByteDigest(offset: offset, length: index + 1, hash: hash.value)] ?? []
+        }
+        return found.reversed()
+    }
+}

@@ -1,0 +1,126 @@
+internal import ConnectorKit
+internal import PathCalls
+
+/// The real file system, for one scan or one verification.
+final class DiskInspector: FileInspector {
+    private let held: [FileID: SharedFile]
+    private let encoding: TextEncoding?
+    private var listings: [String: [String]] = [:]
+
+    /// A plain file is usually read several times in a row.
+    private var lastPlain: (id: FileID, reader: ContentReader)?
+
+    init(held: [FileID: SharedFile], encoding: TextEncoding?) {
+        self.held = held
+        self.encoding = encoding
+    }
+
+    func file(at path: String) -> DiskFile? {
+        // A path that can't be examined is no candidate. If a pattern matches it, the listing reports the error.
+        (try? FileStatus(of: path)).flatMap { DiskFile(path: path, status: $0) }
+    }
+
+    func heldFile(_ id: FileID) -> (file: DiskFile, isUnlinked: Bool)? {
+        // NFS answers ESTALE for a file that another machine has removed, which then can't be read either.
+        guard let shared = self.held[id], let status = try? shared.file.status(),
+            let hasName = try? shared.file.hasName()
+        else { return nil }
+        let path = PathCalls.real("/proc/self/fd/\(shared.file.descriptor)") ?? shared.file.path
+        let stamp = FileStamp(size: status.size, modified: status.modifiedNanoseconds)
+        return (DiskFile(path: path, id: id, stamp: stamp), !hasName)
+    }
+
+    func target(of path: String) -> String {
+        guard (try? FileStatus(of: path, followsLinks: false))?.kind == .symbolicLink else { return path }
+        return PathCalls.real(path) ?? path
+    }
+
+    func names(in directory: String) -> [String] {
+        if let names = self.listings[directory] { return names }
+        // Content in a directory that can't be listed stays missing, which is reported.
+        let names = (try? DirectoryListing(of: directory.isEmpty ? "." : directory))?.names ?? []
+        self.listings[directory] = names
+        return names
+    }
+
+    func isDirectory(_ path: String) -> Bool { (try? FileStatus(of: path))?.kind == .directory }
+
+    /// Opens a file, or returns nil if it has moved since it was listed.
+    func open(_ file: DiskFile, blockBytes: Int) throws(ConnectorError) -> ContentReader? {
+        let shared: SharedFile?
+        do throws(SystemFailure) {
+            if let held = self.held[file.id] { shared = held } else { shared = try SharedFile(file) }
+        } catch {
+            throw error.error("read '\(file.path)'")
+        }
+        guard let shared else { return nil }
+        return try ContentReader(shared, path: file.path, encoding: self.encoding, blockBytes: blockBytes)
+    }
+
+    private func reader(of file: DiskFile, at offset: Int64) throws(ConnectorError) -> ContentReader? {
+        var reader = self.lastPlain?.id == file.id ? self.lastPlain?.reader : nil
+        if reader == nil {
+            let isNearHead = offset < ContentReader.blockBytes
+            reader = try self.open(
+                file,
+                blockBytes: isNearHead ? ContentReader.headBlockBytes : ContentReader.blockBytes
+            )
+        }
+        if let reader, reader.kind == .plain { self.lastPlain = (file.id, reader) }
+        try reader?.seek(to: offset)
+        return reader
+    }
+
+    func inspect(_ file: DiskFile) -> Inspection {
+        guard file.stamp.size > 0 else { return .empty }
+        do throws(ConnectorError) {
+            guard var reader = try self.reader(of: file, at: 0) else { return .moved }
+            var (start, head) = (Int64(0), try reader.read(count: ByteDigest.headLimit))
+            if head.prefix(ZeroHole.leadingMinimum).allSatisfy({ $0 == 0 }) {
+                guard let again = try self.reader(of: file, at: 0) else { return .moved }
+                reader = again
+                try reader.skipZeros()
+                (start, head) = (reader.position, try reader.read(count: ByteDigest.headLimit))
+            }
+            // A character that is only half written is converted to U+FFFD for now.
+            if reader.kind == .encoded, head.suffix(3).elementsEqual("\u{FFFD}".utf8) { head.removeLast(3) }
+            var tail: ByteDigest?
+            if reader.kind == .plain, !head.isEmpty {
+                tail = try Self.tail(of: reader, from: start, size: file.stamp.size)
+                head = Array(head.prefix(Int((tail?.end ?? start) - start)))
+            }
+            return head.isEmpty
+                ? .empty : .content(ContentSample(kind: reader.kind, start: start, head: head, tail: tail))
+        } catch {
+            return error.isTruncation ? .incomplete(error) : .failed(error)
+        }
+    }
+
+    /// Hashes the last bytes before any trailing zeros, which a writer that preallocates its log overwrites later.
+    private static func tail(
+        of reader: ContentReader,
+        from start: Int64,
+        size: Int64
+    ) throws(ConnectorError) -> ByteDigest? {
+        var (end, step) = (size, Int64(ByteDigest.anchorLimit))
+        while end > start {
+            let offset = max(start, end - step)
+            try reader.seek(to: offset)
+            let bytes = try reader.read(count: Int(end - offset))
+            if bytes.count == end - offset, bytes.last != 0, step == ByteDigest.anchorLimit {
+                return ByteDigest(of: bytes, at: offset)
+            }
+            let last = bytes.lastIndex { $0 != 0 }
+            end = offset + Int64(last.map { $0 + 1 } ?? 0)
+            step = Int64(last == nil ? ContentReader.blockBytes : ByteDigest.anchorLimit)
+        }
+        return nil
+    }
+
+    func bytes(of file: DiskFile, at offset: Int64, count: Int) -> [UInt8]? {
+        // The tracker repeats the question in the next scan, and `inspect` reports an error that persists.
+        try? self.reader(of: file, at: offset)?.read(count: count)
+    }
+
+    func length(of file: DiskFile) -> Int64? { (try? self.reader(of: file, at: .max))?.position }
+}

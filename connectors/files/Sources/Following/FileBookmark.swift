@@ -1,0 +1,219 @@
+internal import ConnectorKit
+
+/// What identifies a followed file across runs.
+///
+/// It has no device number, because that can change at a reboot.
+struct FileRecord: Hashable, Sendable {
+    /// The path that the patterns matched, which is the one that users see.
+    let path: String
+
+    /// Distinguishes files that agree in everything else.
+    var serial: UInt32 = 0
+
+    /// The path of the log with a symbolic link resolved.
+    ///
+    /// Its rotated files are named after it.
+    var home: String
+
+    /// The path at which the content was last seen.
+    var location: String
+    var inode: UInt64
+    var stamp = FileStamp(size: 0, modified: 0)
+    var kind = ContentKind.plain
+
+    /// The first bytes after any leading hole.
+    ///
+    /// The digest grows with the file, up to its limit.
+    var head: ByteDigest
+
+    /// A later range that the content must also have.
+    ///
+    /// A digest of length 0 only requires the content to reach its offset.
+    var anchor: ByteDigest?
+
+    /// The greatest length that the content is known to have had.
+    var length: Int64 = 0
+
+    /// Whether a program may still append to the file, so that its disappearance can hide a loss.
+    var isActive = false
+
+    /// Whether the content is in a copy that a rotation made, which does not grow.
+    var isCopy = false
+
+    /// Whether the file is tracked but never read, which applies to old compressed files under `:from 'latest`.
+    var isSkipped = false
+
+    /// The baseline of the stream, which the first file of a source carries.
+    var baseline: RotationBaseline?
+}
+
+/// Describes the rotated files that existed before the stream first started, and that no pattern matched.
+struct RotationBaseline: Hashable, Sendable {
+    /// The most heads that are kept, which are those of the newest files.
+    static let headLimit = 128
+
+    /// Nanoseconds since 1970.
+    var startTime: Int64
+
+    /// The heads still identify an old file after a compression has given it a new modification time.
+    var heads: [ByteDigest] = []
+}
+
+/// The point at which reading continues.
+struct ReadCursor: Hashable, Sendable {
+    enum Skip: UInt64, Sendable {
+        case nothing
+        /// The record at the offset was already delivered.
+        case record
+        /// The offset is within an oversized line.
+        case restOfLine
+    }
+
+    var offset: Int64
+    var skip = Skip.nothing
+}
+
+extension ReadCursor {
+    /// Derives the cursor from the position of a split, which is one more than the offset of the last delivered record.
+    init(position: Int64) {
+        self.init(offset: max(position - 1, 0), skip: position > 0 ? .record : .nothing)
+    }
+}
+
+/// The state of a followed file in a checkpoint, where it is stored as the name of the split.
+///
+/// The name is the path, a `#`, and hexadecimal fields separated by dots. Older releases wrote only the first three or four
+/// fields, and ignore the others.
+struct FileBookmark: Hashable, Sendable {
+    var record: FileRecord
+
+    /// The position of the split for which ``cursor`` is valid.
+    var position: Int64 = 0
+    var cursor = ReadCursor(offset: 0)
+
+    /// Whether all records of the file were delivered, as of the record's stamp.
+    var isDrained = false
+
+    /// Whether the file is gone and any loss was reported.
+    var isRetired = false
+
+    /// Whether an older release wrote the name.
+    var isLegacy = false
+
+    private static let version: UInt64 = 2
+    private static let numberCount = 17
+    private static let fieldCount = 20
+
+    /// Offsets beyond this are rejected, so that adding a length cannot overflow.
+    private static let offsetLimit: UInt64 = 1 << 62
+
+    /// The most bytes of a name that are parsed.
+    private static let nameLimit = 64 << 10
+
+    var name: String {
+        let (record, anchor) = (self.record, self.record.anchor)
+        let flags = [record.isActive, record.isCopy, record.isSkipped, self.isDrained, self.isRetired, anchor != nil]
+        let numbers: [UInt64] = [
+            record.inode, UInt64(record.head.length), record.head.hash, UInt64(record.serial), Self.version,
+            UInt64(record.head.offset), UInt64(anchor?.offset ?? 0), UInt64(anchor?.length ?? 0), anchor?.hash ?? 0,
+            UInt64(record.stamp.size), UInt64(bitPattern: record.stamp.modified), UInt64(record.length),
+            record.kind.rawValue, flags.reversed().reduce(0) { $0 << 1 | ($1 ? 1 : 0) },
+            UInt64(self.position), UInt64(self.cursor.offset), self.cursor.skip.rawValue,
+        ]
+        let texts = [
+            record.home == record.path ? "" : Self.hexadecimal(record.home),
+            record.location == record.home ? "" : Self.hexadecimal(record.location),
+            record.baseline.map(Self.text) ?? "",
+        ]
+        return record.path + "#" + (numbers.map { String($0, radix: 16) } + texts).joined(separator: ".")
+    }
+
+    /// Returns the path in the name of a split.
+    static func path(in name: String) -> String { name.lastIndex(of: "#").map { String(name[..<$0]) } ?? name }
+
+    private static func hexadecimal(_ text: String) -> String {
+        text.utf8.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
+    private static func text(of baseline: RotationBaseline) -> String {
+        let heads = baseline.heads.flatMap { [UInt64($0.offset), UInt64($0.length), $0.hash] }
+        return ([UInt64(bitPattern: baseline.startTime)] + heads).map { String($0, radix: 16) }.joined(separator: "-")
+    }
+}
+
+extension FileBookmark {
+    /// Parses a split of a checkpoint, or returns nil if it is not a followed file.
+    init?(_ split: StreamSplit) {
+        let name = split.name
+        guard name.utf8.count <= Self.nameLimit, split.position >= 0, split.position < Self.offsetLimit,
+            let separator = name.lastIndex(of: "#")
+        else { return nil }
+        let fields = name[name.index(after: separator)...].split(separator: ".", omittingEmptySubsequences: false)
+        let numbers = fields.prefix(Self.numberCount).compactMap { UInt64($0, radix: 16) }
+        guard numbers.count >= 3, numbers.count == min(fields.count, Self.numberCount),
+            let head = Self.digest(0, numbers[1], numbers[2], limit: ByteDigest.headLimit)
+        else { return nil }
+        let path = String(name[..<separator])
+        self.init(record: FileRecord(path: path, home: path, location: path, inode: numbers[0], head: head))
+        if fields.count <= 4 {
+            self.isLegacy = true
+            self.record.serial = UInt32(truncatingIfNeeded: ByteDigest(of: name.utf8, at: 0).hash)
+            self.record.isActive = true
+            self.record.length = head.end
+        } else {
+            guard fields.count == Self.fieldCount, self.read(numbers), self.read(Array(fields[Self.numberCount...]))
+            else { return nil }
+        }
+        guard self.position != split.position else { return }
+        // The position comes from `:from 'latest` or from an older release.
+        (self.position, self.cursor) = (split.position, ReadCursor(position: split.position))
+        self.isDrained = false
+        self.record.anchor = self.record.anchor ?? ByteDigest(of: [], at: split.position)
+    }
+
+    private mutating func read(_ numbers: [UInt64]) -> Bool {
+        guard numbers[4] == Self.version, let serial = UInt32(exactly: numbers[3]),
+            let head = Self.digest(numbers[5], numbers[1], numbers[2], limit: ByteDigest.headLimit),
+            let anchor = Self.digest(numbers[6], numbers[7], numbers[8], limit: ByteDigest.anchorLimit),
+            [9, 11, 14, 15].allSatisfy({ numbers[$0] < Self.offsetLimit }),
+            let kind = ContentKind(rawValue: numbers[12]), let skip = ReadCursor.Skip(rawValue: numbers[16])
+        else { return false }
+        let flags = (0..<6).map { (bit: UInt64) in numbers[13] >> bit & 1 == 1 }
+        (self.record.serial, self.record.head, self.record.anchor) = (serial, head, flags[5] ? anchor : nil)
+        self.record.stamp = FileStamp(size: Int64(numbers[9]), modified: Int64(bitPattern: numbers[10]))
+        (self.record.length, self.record.kind) = (Int64(numbers[11]), kind)
+        (self.record.isActive, self.record.isCopy, self.record.isSkipped) = (flags[0], flags[1], flags[2])
+        (self.isDrained, self.isRetired) = (flags[3], flags[4])
+        (self.position, self.cursor) = (Int64(numbers[14]), ReadCursor(offset: Int64(numbers[15]), skip: skip))
+        return true
+    }
+
+    private mutating func read(_ texts: [Substring]) -> Bool {
+        guard let home = Self.path(hexadecimal: texts[0]), let location = Self.path(hexadecimal: texts[1]) else {
+            return false
+        }
+        if !home.isEmpty { self.record.home = home }
+        self.record.location = location.isEmpty ? self.record.home : location
+        guard !texts[2].isEmpty else { return true }
+        let fields = texts[2].split(separator: "-")
+        let numbers = fields.compactMap { UInt64($0, radix: 16) }
+        guard numbers.count == fields.count, numbers.count % 3 == 1 else { return false }
+        let heads = stride(from: 1, to: numbers.count, by: 3).prefix(RotationBaseline.headLimit).compactMap { index in
+            Self.digest(numbers[index], numbers[index + 1], numbers[index + 2], limit: ByteDigest.headLimit)
+        }
+        self.record.baseline = RotationBaseline(startTime: Int64(bitPattern: numbers[0]), heads: heads)
+        return true
+    }
+
+    private static func digest(_ offset: UInt64, _ length: UInt64, _ hash: UInt64, limit: Int) -> ByteDigest? {
+        guard offset < self.offsetLimit, length <= limit else { return nil }
+        return ByteDigest(offset: Int64(offset), length: Int(length), hash: hash)
+    }
+
+    private static func path(hexadecimal text: Substring) -> String? {
+        let digits = text.compactMap(\.hexDigitValue)
+        guard digits.count == text.count, digits.count.isMultiple(of: 2) else { return nil }
+        let bytes = stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] << 4 | digits[$0 + 1]) }
+        return String(decoding: bytes, as: UTF8.self)
+    }
+}

@@ -1,0 +1,174 @@
+/// The search for content that has left its file through a rename, a copy or a compression.
+extension FileTracker {
+    /// A file that no tracked file has claimed.
+    struct Candidate {
+        let file: DiskFile
+
+        /// Whether a pattern matches it.
+        let isMatched: Bool
+    }
+
+    /// A candidate that may have the content of a tracked file.
+    private struct Pairing {
+        let index: Int
+        let candidate: Candidate
+
+        /// Compared lexicographically; the smallest is tried first.
+        let order: [Int64]
+    }
+
+    /// The most entries of one directory that are examined.
+    ///
+    /// Rotated files with the usual names are found regardless.
+    private static let entryLimit = 10_000
+
+    /// The most subdirectories of a log's directory that are searched, for logrotate's `olddir`.
+    private static let subdirectoryLimit = 64
+
+    /// The most unmatched files whose heads are read in one scan, the newest first.
+    private static let nearbyLimit = 1_024
+
+    /// Allows for file systems and compressors that round modification times.
+    private static let timeToleranceNanoseconds: Int64 = 2_000_000_000
+
+    /// A head of this length identifies content without other evidence.
+    static let distinctiveLength = 1_024
+
+    mutating func findSuccessors(_ scan: Scan, _ disk: some FileInspector) {
+        let seeking = self.files.indices.filter {
+            self.files[$0].state == .missing || self.files[$0].state == .unlinked
+        }
+        guard !seeking.isEmpty else { return }
+        var heads = HeadIndex()
+        for index in seeking { heads.insert(index, head: self.files[index].record.head) }
+        let matched = scan.matched.filter { !self.claimed.contains($0.id) }.map { Candidate(file: $0, isMatched: true) }
+        var pairings: [Pairing] = []
+        for candidate in matched + self.nearbyFiles(of: seeking, scan, disk) {
+            guard case .content(let sample) = disk.inspect(candidate.file) else { continue }
+            var indices = heads.files(matching: sample.head, at: sample.start)
+            if let original = self.untracked[candidate.file.id]?.original { indices.append(original) }
+            for index in indices where candidate.isMatched || !self.predates(candidate.file, sample, index) {
+                pairings.append(
+                    Pairing(index: index, candidate: candidate, order: self.order(index, candidate, sample))
+                )
+            }
+        }
+        pairings.sort { $0.order.lexicographicallyPrecedes($1.order) }
+        for acceptsShorter in [false, true] {
+            for pairing in pairings where self.files[pairing.index].state != .present {
+                _ = self.adopt(pairing.candidate, for: pairing.index, acceptsShorter: acceptsShorter, scan, disk)
+            }
+        }
+    }
+
+    /// Puts the most specific fingerprint first, and then the most plausible file for it.
+    private func order(_ index: Int, _ candidate: Candidate, _ sample: ContentSample) -> [Int64] {
+        let (record, file) = (self.files[index].record, candidate.file)
+        let name = PathParts(file.path).name
+        let evidence = [
+            file.id.inode == record.inode, record.isOrigin(of: RotatedName(name)), file.path == record.location,
+            candidate.isMatched, name.hasPrefix(PathParts(record.home).stem),
+        ]
+        return [
+            -(record.anchor ?? record.head).end, Int64(index), Int64(evidence.firstIndex(of: true) ?? evidence.count),
+            sample.kind == .compressed ? 1 : 0, -file.stamp.size,
+        ]
+    }
+
+    /// Whether a file is too old to have been made from a tracked file.
+    private func predates(_ file: DiskFile, _ sample: ContentSample, _ index: Int) -> Bool {
+        guard file.id.inode != self.files[index].record.inode else { return false }
+        return file.stamp.modified < self.earliestCopyTime(of: index)
+            || sample.headDigest != self.files[index].record.head && self.isInBaseline(sample)
+    }
+
+    private func earliestCopyTime(of index: Int) -> Int64 {
+        let time = min(self.files[index].record.stamp.modified, self.baseline?.startTime ?? .max)
+        return max(time, 0) - Self.timeToleranceNanoseconds
+    }
+
+    func isInBaseline(_ sample: ContentSample) -> Bool { self.baseline?.heads.contains(sample.headDigest) == true }
+
+    /// Continues a tracked file in a candidate if that has its content.
+    ///
+    /// `acceptsShorter` allows that the copy may have been made before the last writes, as with `copytruncate`.
+    mutating func adopt(
+        _ candidate: Candidate,
+        for index: Int,
+        acceptsShorter: Bool,
+        _ scan: Scan,
+        _ disk: some FileInspector
+    ) -> Bool {
+        let (file, record) = (candidate.file, self.files[index].record)
+        guard !self.claimed.contains(file.id), case .content(let sample) = disk.inspect(file) else { return false }
+        let isRotated = record.isOrigin(of: RotatedName(PathParts(file.path).name))
+        let isSameFile = file.id.inode == record.inode && sample.kind == record.kind
+        let match = record.match(file, on: disk)
+        if match == .full {
+            guard isSameFile || self.isConvincing(record, in: file, isRotated: isRotated, disk) else { return false }
+        } else {
+            let isKnownCopy =
+                self.untracked[file.id].map { $0.original == index && $0.file.stamp == file.stamp } == true
+            let isPrefix = match == .shorter && isRotated && record.anchor?.length != 0
+            let isRecent = file.stamp.modified >= record.stamp.modified &- Self.rotationMilliseconds * 1_000_000
+            // A removed file that is still open has more to read than its shorter copy.
+            guard acceptsShorter, match != .unknown, self.files[index].state != .unlinked, isRecent,
+                isKnownCopy || isPrefix
+            else { return false }
+            self.files[index].record.anchor = nil
+        }
+        if !isSameFile {
+            let hasStayed = file.path == record.location
+            self.files[index].record.isCopy = hasStayed ? record.isCopy : isRotated || !candidate.isMatched
+        }
+        // An inode number that was reused must not make the copy look like the original after it has grown.
+        if !isSameFile, file.id.inode == record.inode { self.files[index].record.inode = ~record.inode }
+        self.bind(index, to: candidate, sample, scan, disk)
+        if self.files[index].record.location == record.home, !self.files[index].isFinal {
+            self.files[index].record.isActive = true
+        }
+        self.watch(index, scan)
+        return true
+    }
+
+    /// Asks for more evidence if the fingerprint comes from an older release, which may have stored only a few bytes.
+    private func isConvincing(
+        _ record: FileRecord,
+        in file: DiskFile,
+        isRotated: Bool,
+        _ disk: some FileInspector
+    ) -> Bool {
+        guard let anchor = record.anchor, anchor.length == 0, anchor.offset > record.head.end,
+            record.head.length < Self.distinctiveLength
+        else { return true }
+        // The last delivered record must begin after a newline.
+        return (isRotated || file.path == record.location)
+            && disk.bytes(of: file, at: max(anchor.offset - 2, 0), count: 1) == [UInt8(ascii: "\n")]
+    }
+
+    /// Lists the unmatched files in the directories of some tracked files, and one level below them.
+    private func nearbyFiles(of seeking: [Int], _ scan: Scan, _ disk: some FileInspector) -> [Candidate] {
+        let matched = Set(scan.matched.map(\.path))
+        let homes = Set(seeking.map { self.files[$0].record.home })
+        var paths: Set<String> = []
+        var directories = Set(seeking.map { PathParts(self.files[$0].record.location).directory })
+        for home in homes {
+            directories.formUnion(self.directories(ofLog: home, disk))
+            paths.formUnion(self.rotatedPaths(ofLog: home, disk).filter { !matched.contains($0) })
+        }
+        for directory in directories {
+            let entries = disk.names(in: directory).lazy.map { directory + $0 }.filter { !matched.contains($0) }
+            let examined = Array(entries.prefix(Self.entryLimit))
+            paths.formUnion(examined)
+            for subdirectory in examined.filter(disk.isDirectory).prefix(Self.subdirectoryLimit) {
+                let names = disk.names(in: subdirectory + "/").suffix(Self.entryLimit)
+                paths.formUnion(names.map { subdirectory + "/" + $0 }.filter { !matched.contains($0) })
+            }
+        }
+        let earliest = seeking.map { self.earliestCopyTime(of: $0) }.min() ?? .min
+        let known = Set(scan.matched.map(\.id)).union(self.claimed)
+        let files = paths.compactMap(disk.file(at:)).filter { !known.contains($0.id) && $0.stamp.modified >= earliest }
+        return files.sorted { ($0.stamp.modified, $0.path) > ($1.stamp.modified, $1.path) }
+            .prefix(Self.nearbyLimit).map { Candidate(file: $0, isMatched: false) }
+    }
+}

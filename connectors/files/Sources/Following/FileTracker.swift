@@ -1,0 +1,377 @@
+internal import ConnectorKit
+
+/// Decides which files are new, and where the content of each known file is now.
+///
+/// It is a pure core: it sees the file system only through a ``FileInspector``, and time only through its inputs. A scan has
+/// three phases.
+///
+/// 1. Each known file is looked up by device and inode, and its fingerprint is verified if it has changed.
+/// 2. Content that is no longer in its file is searched for in all unknown files nearby, whatever their names are.
+/// 3. The remaining unknown files become splits, unless they are copies of known ones.
+///
+/// The fingerprint covers the end of the file at the last scan, so the decisions do not depend on how far a reader has come,
+/// which may be in another process.
+struct FileTracker: Sendable {
+    enum Input {
+        /// Splits from a checkpoint or another process. `isRead` says that a reader in this process has them.
+        case recall([StreamSplit], isRead: Bool)
+        /// A reader has reached the end of a version of a file.
+        case drained(name: String, TrackedFile.Version, anchor: ByteDigest?)
+        case scan(Scan)
+    }
+
+    struct Scan {
+        /// The files that the patterns match.
+        let matched: [DiskFile]
+
+        /// Milliseconds of a monotonic clock, and nanoseconds since 1970.
+        let now: Int64
+        let wallTime: Int64
+
+        /// Whether this process creates the splits.
+        ///
+        /// Worker processes only track the splits that they are given.
+        let createsSplits: Bool
+    }
+
+    enum Effect {
+        /// These files are to be held open, and all others closed.
+        case hold([DiskFile])
+        case warn(String)
+        case fail(ConnectorError)
+    }
+
+    struct Configuration {
+        /// What users call the source.
+        var summary: String
+        var startsAtEnd = false
+
+        /// The most files that are held open.
+        ///
+        /// The most recently written ones have priority.
+        var heldLimit = FileTracker.heldLimit
+    }
+
+    /// A file that is not tracked, with the reason.
+    struct UntrackedFile {
+        var file: DiskFile
+
+        /// When the file was first seen with this stamp.
+        var since: Int64
+
+        /// The tracked file of which a rotation has made this copy.
+        var original: Int?
+
+        /// Whether the file needs no further inspection until it changes.
+        var isDecided = false
+        var lastScan = 0
+    }
+
+    /// A log whose rotated files are examined until a time.
+    struct Watch {
+        let path: String
+        var until: Int64
+    }
+
+    static let heldLimit = 256
+
+    /// How long missing content is searched for, and how long a file must be unchanged to count as completely written.
+    static let settleMilliseconds: Int64 = 2_000
+
+    /// How long a removed file stays open after its last write.
+    static let unlinkedMilliseconds: Int64 = 5_000
+
+    /// The longest time that a rotation is assumed to take.
+    static let rotationMilliseconds: Int64 = 60_000
+
+    let configuration: Configuration
+    var files: [TrackedFile] = []
+    var indexByName: [String: Int] = [:]
+    var heads = HeadIndex()
+
+    /// The tracked files by ``FileRecord/home``, which are the generations of one log.
+    var generations: [String: [Int]] = [:]
+
+    /// The files that hold the content of a tracked file.
+    var claimed: Set<FileID> = []
+    var untracked: [FileID: UntrackedFile] = [:]
+    var watches: [String: Watch] = [:]
+    var baseline: RotationBaseline?
+    var scanCount = 0
+
+    /// Whether the current scan is the first one of a stream without a checkpoint.
+    var isFirstRun = false
+    var effects: [Effect] = []
+
+    init(_ configuration: Configuration) {
+        self.configuration = configuration
+    }
+
+    mutating func step(_ input: Input, disk: some FileInspector) -> [Effect] {
+        switch input {
+        case .recall(let splits, let isRead):
+            for split in splits { self.recall(split, isRead: isRead, disk) }
+        case .drained(let name, let version, let anchor):
+            guard let index = self.indexByName[name] else { break }
+            self.files[index].drainedVersion = version
+            // Only a reader gets to the end of a compressed or converted file.
+            guard self.files[index].record.kind != .plain, let anchor else { break }
+            self.files[index].record.anchor = anchor
+        case .scan(let scan):
+            self.scanCount += 1
+            self.locateFiles(scan, disk)
+            self.findSuccessors(scan, disk)
+            self.admitFiles(scan, disk)
+            self.expire(scan)
+            self.effects.append(.hold(self.filesToHold()))
+        }
+        defer { self.effects = [] }
+        return self.effects
+    }
+
+    private mutating func recall(_ split: StreamSplit, isRead: Bool, _ disk: some FileInspector) {
+        if self.indexByName[split.name] == nil, let bookmark = FileBookmark(split) {
+            var file = TrackedFile(name: split.name, record: bookmark.record, state: .missing)
+            if bookmark.isRetired { file.state = .gone }
+            if bookmark.isLegacy {
+                file.isLegacy = true
+                file.record.home = disk.target(of: file.record.path)
+                file.record.location = file.record.home
+            }
+            if let stored = file.record.baseline {
+                let startTime = min(stored.startTime, self.baseline?.startTime ?? .max)
+                self.baseline = RotationBaseline(
+                    startTime: startTime,
+                    heads: stored.heads + (self.baseline?.heads ?? [])
+                )
+            }
+            self.append(file)
+        }
+        if isRead, let index = self.indexByName[split.name] { self.files[index].hasReader = true }
+    }
+
+    mutating func append(_ file: TrackedFile) {
+        let index = self.files.count
+        self.indexByName[file.name] = index
+        self.heads.insert(index, head: file.record.head)
+        self.generations[file.record.home, default: []].append(index)
+        if let id = file.file?.id { self.claimed.insert(id) }
+        self.files.append(file)
+    }
+
+    // MARK: Known files
+
+    private mutating func locateFiles(_ scan: Scan, _ disk: some FileInspector) {
+        let matched = Dictionary(scan.matched.map { ($0.id, $0) }) { first, _ in first }
+        var recalled: [Int] = []
+        for index in self.files.indices {
+            if self.scanCount == 1 { self.watch(index, scan) }
+            if self.files[index].isReadable {
+                self.locate(index, among: matched, scan, disk)
+            } else if self.files[index].state == .missing, self.files[index].changedAt == nil {
+                self.files[index].changedAt = scan.now
+                recalled.append(index)
+            }
+        }
+        guard !recalled.isEmpty else { return }
+        // A file that has kept its path goes first, because another device may have the same inode number.
+        for index in recalled {
+            let record = self.files[index].record
+            guard let file = disk.file(at: record.location),
+                file.id.inode == record.inode || file.stamp == record.stamp
+            else { continue }
+            self.resume(index, in: matched[file.id] ?? file, isMatched: matched[file.id] != nil, scan, disk)
+        }
+        let byInode = Dictionary(grouping: scan.matched, by: \.id.inode)
+        for index in recalled {
+            for file in byInode[self.files[index].record.inode] ?? [] {
+                self.resume(index, in: file, isMatched: true, scan, disk)
+            }
+        }
+    }
+
+    /// Continues a file from a checkpoint in the file that probably has its content.
+    private mutating func resume(
+        _ index: Int,
+        in file: DiskFile,
+        isMatched: Bool,
+        _ scan: Scan,
+        _ disk: some FileInspector
+    ) {
+        guard self.files[index].state == .missing, !self.claimed.contains(file.id),
+            case .content(let sample) = disk.inspect(file)
+        else { return }
+        let record = self.files[index].record
+        // The anchor of an unchanged compressed file is not worth a full decompression.
+        guard record.match(file, on: disk, checksAnchor: file.stamp != record.stamp) == .full else { return }
+        self.bind(index, to: Candidate(file: file, isMatched: isMatched), sample, scan, disk)
+    }
+
+    private mutating func locate(
+        _ index: Int,
+        among matched: [FileID: DiskFile],
+        _ scan: Scan,
+        _ disk: some FileInspector
+    ) {
+        guard let previous = self.files[index].file else { return }
+        let found = matched[previous.id].map { (file: $0, isUnlinked: false) } ?? self.find(index, previous.id, disk)
+        guard let (file, isUnlinked) = found else { return self.lose(index, scan) }
+        if file.stamp != previous.stamp {
+            // The sample is taken before the verification, so that a truncation between the two can't go unnoticed.
+            switch disk.inspect(file) {
+            case .content(let sample):
+                switch self.files[index].record.match(file, on: disk) {
+                case .full:
+                    // The attribute cache of a network file system can report an earlier size.
+                    if let end = sample.tail?.end, end < self.files[index].readableLength { return }
+                    self.bind(index, to: Candidate(file: file, isMatched: matched[file.id] != nil), sample, scan, disk)
+                case .shorter, .different: return self.lose(index, scan)
+                case .unknown: return
+                }
+            case .empty: return self.lose(index, scan)
+            case .failed(let error): return self.effects.append(.fail(error))
+            case .incomplete, .moved: return
+            }
+        } else if file.path != previous.path {
+            self.move(index, to: file, scan, disk)
+        }
+        guard isUnlinked else { return }
+        if previous.stamp == file.stamp, self.files[index].state == .unlinked { return }
+        self.files[index].state = .unlinked
+        self.files[index].changedAt = scan.now
+        self.files[index].record.isActive = false
+        self.watch(index, scan)
+    }
+
+    /// Finds a file that no pattern matches, at its last location or through its open descriptor.
+    private func find(_ index: Int, _ id: FileID, _ disk: some FileInspector) -> (file: DiskFile, isUnlinked: Bool)? {
+        let location = self.files[index].record.location
+        if let file = disk.file(at: location), file.id == id { return (file, false) }
+        guard var held = disk.heldFile(id) else { return nil }
+        // The descriptor gives an absolute path, but checkpoints should keep a relative one.
+        let sibling = PathParts(location).directory + PathParts(held.file.path).name
+        if held.isUnlinked {
+            held.file.path = location
+        } else if disk.file(at: sibling)?.id == id {
+            held.file.path = sibling
+        }
+        return held
+    }
+
+    private mutating func lose(_ index: Int, _ scan: Scan) {
+        if let id = self.files[index].file?.id { self.claimed.remove(id) }
+        self.files[index].state = .missing
+        self.files[index].changedAt = scan.now
+        self.watch(index, scan)
+    }
+
+    private mutating func move(_ index: Int, to file: DiskFile, _ scan: Scan, _ disk: some FileInspector) {
+        self.files[index].file = file
+        let location = disk.target(of: file.path)
+        guard location != self.files[index].record.location else { return }
+        self.files[index].record.location = location
+        self.files[index].record.isActive = location == self.files[index].record.home && !self.files[index].isFinal
+        self.watch(index, scan)
+    }
+
+    /// Records that a file has the content of a tracked file, and extends the fingerprint to its current end.
+    mutating func bind(
+        _ index: Int,
+        to candidate: Candidate,
+        _ sample: ContentSample,
+        _ scan: Scan,
+        _ disk: some FileInspector
+    ) {
+        let (file, old) = (candidate.file, self.files[index])
+        let isSameFile = file.id.inode == old.record.inode
+        if old.isReadable, let id = old.file?.id { self.claimed.remove(id) }
+        self.claimed.insert(file.id)
+        self.untracked[file.id] = nil
+        // A short head may be a banner that the next generation repeats, which would hide a truncation.
+        if old.record.head.length < ByteDigest.headLimit { self.watch(index, scan) }
+        var new = old
+        (new.state, new.changedAt, new.isAbandoned) = (.present, scan.now, false)
+        (new.record.inode, new.record.stamp, new.record.kind) = (file.id.inode, file.stamp, sample.kind)
+        new.readableLength = sample.tail?.end ?? 0
+        let hasGrown = isSameFile && new.readableLength > old.record.length
+        if hasGrown, old.record.isCopy, !candidate.isMatched {
+            // A real copy doesn't grow. This file only resembles one, and may be the output of this stream.
+            new.readableLength = old.record.length
+        } else {
+            if hasGrown { new.record.isCopy = false }
+            new.record.head = sample.headDigest
+            new.record.anchor = sample.tail ?? old.record.anchor
+            new.record.length = max(old.record.length, new.readableLength)
+        }
+        if isSameFile || old.contentTime == 0 { new.contentTime = file.stamp.modified }
+        if new.isFinal {
+            new.record.isActive = false
+        } else if hasGrown, !new.record.isActive {
+            (new.record.isActive, new.isWrittenAfterRotation) = (true, true)
+        }
+        if sample.kind == .plain, !new.isFinal, new.readableLength < new.record.length {
+            let lost = new.record.length - new.readableLength
+            self.effects.append(.warn("'\(file.path)' has become \(lost) bytes shorter, and these bytes were not read"))
+            new.record.length = new.readableLength
+        }
+        if new.record.head != old.record.head {
+            self.heads.remove(index, head: old.record.head)
+            self.heads.insert(index, head: new.record.head)
+        }
+        self.files[index] = new
+        self.move(index, to: file, scan, disk)
+    }
+
+    mutating func watch(_ index: Int, _ scan: Scan) {
+        self.watch(home: self.files[index].record.home, path: self.files[index].record.path, scan)
+    }
+
+    mutating func watch(home: String, path: String, _ scan: Scan) {
+        self.watches[home] = Watch(path: path, until: scan.now + Self.settleMilliseconds)
+    }
+
+    // MARK: Timeouts
+
+    private mutating func expire(_ scan: Scan) {
+        for index in self.files.indices {
+            let quiet = scan.now - (self.files[index].changedAt ?? scan.now)
+            switch self.files[index].state {
+            case .present where self.files[index].record.isActive && quiet >= Self.rotationMilliseconds:
+                let record = self.files[index].record
+                guard self.files[index].isWrittenAfterRotation || record.location != record.home else { continue }
+                (self.files[index].record.isActive, self.files[index].isWrittenAfterRotation) = (false, false)
+            case .unlinked where quiet >= Self.unlinkedMilliseconds:
+                self.files[index].isAbandoned = true
+                let file = self.files[index]
+                // A split without a reader has not been assigned yet, or belongs to another process.
+                let isDone = file.hasReader ? file.drainedVersion == file.version : quiet >= Self.rotationMilliseconds
+                if isDone || file.record.isSkipped { self.lose(index, scan) }
+            case .missing where quiet >= Self.settleMilliseconds:
+                self.giveUp(index)
+            default: continue
+            }
+        }
+    }
+
+    private mutating func giveUp(_ index: Int) {
+        self.files[index].state = .gone
+        // Older releases kept deleted files in checkpoints. Rotation deletes the oldest first, so if another generation
+        // was found, this one was deleted long ago.
+        guard self.files[index].isLegacy, self.files[index].file == nil,
+            self.generations[self.files[index].record.home]?.contains(where: {
+                self.files[$0].isLegacy && self.files[$0].file != nil
+            }) == true
+        else { return }
+        (self.files[index].record.isActive, self.files[index].record.length) = (false, 0)
+    }
+
+    private func filesToHold() -> [DiskFile] {
+        var indices = self.files.indices.filter { self.files[$0].isReadable && !self.files[$0].record.isSkipped }
+        if indices.count > self.configuration.heldLimit {
+            // A removed file can't be opened again.
+            let priorities = self.files.map { $0.state == .unlinked ? Int64.max : $0.record.stamp.modified }
+            indices.sort { (priorities[$0], $0) > (priorities[$1], $1) }
+        }
+        return indices.prefix(self.configuration.heldLimit).compactMap { self.files[$0].file }
+    }
+}

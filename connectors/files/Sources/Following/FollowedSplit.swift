@@ -1,0 +1,126 @@
+internal import ConnectorKit
+
+/// How far one followed file was read, and what that means for checkpoints and warnings.
+struct FollowedSplit {
+    /// The state after a record, from which another run can continue.
+    struct Progress {
+        /// One more than the offset of the last delivered record.
+        var position: Int64
+        var cursor: ReadCursor
+
+        /// The bytes before the cursor.
+        var anchor: ByteDigest?
+    }
+
+    let name: String
+    var progress: Progress { didSet { self.checkpointName = nil } }
+    var isPaused = false
+
+    /// The file as of the last scan, or nil before the first.
+    private(set) var file: TrackedFile?
+
+    /// The version that was read to its end.
+    private var drainedVersion: TrackedFile.Version?
+
+    /// The stamp at which every record had been delivered, which excludes an incomplete last line.
+    private var completeStamp: FileStamp?
+
+    /// Whether the file is gone and any loss was reported.
+    private(set) var isRetired: Bool
+
+    /// The name for the current progress.
+    ///
+    /// Most files don't change between two checkpoints.
+    private var checkpointName: String?
+
+    init(_ split: StreamSplit) {
+        let bookmark = FileBookmark(split)
+        self.name = split.name
+        self.progress = Progress(
+            position: split.position,
+            cursor: bookmark?.cursor ?? ReadCursor(position: split.position)
+        )
+        self.isRetired = bookmark?.isRetired ?? true
+        if let bookmark, bookmark.isDrained { self.completeStamp = bookmark.record.stamp }
+        if let anchor = bookmark?.record.anchor, anchor.length > 0, anchor.end == self.progress.cursor.offset {
+            self.progress.anchor = anchor
+        }
+    }
+
+    var hasMoreToRead: Bool {
+        guard let file = self.file, file.isReadable, !file.record.isSkipped else { return false }
+        return self.drainedVersion != file.version
+    }
+
+    /// Whether the file is unchanged since an earlier run read all of it, so that it need not be opened.
+    var isComplete: Bool {
+        guard let file = self.file else { return false }
+        if file.record.kind == .plain { return self.progress.cursor.offset >= file.readableLength }
+        return self.completeStamp == file.record.stamp
+    }
+
+    var isCaughtUp: Bool { self.isRetired || self.file?.isReadable == true && !self.hasMoreToRead }
+
+    /// Takes the result of a scan.
+    mutating func update(_ file: TrackedFile) {
+        if file.record != self.file?.record || file.state != self.file?.state { self.checkpointName = nil }
+        if file.isReadable { self.isRetired = false }
+        self.file = file
+    }
+
+    /// Notes that a version was read to its end, and returns a warning if it lacks bytes that the file once had.
+    mutating func drain(_ file: TrackedFile, hasRest: Bool) -> String? {
+        self.drainedVersion = file.version
+        self.completeStamp = hasRest ? nil : file.record.stamp
+        self.checkpointName = nil
+        guard file.isFinal, !hasRest, let warning = self.unreadBytesWarning(file.record) else { return nil }
+        self.progress.cursor = ReadCursor(offset: file.record.length)
+        return warning + ", and its copy '\(file.record.location)' does not have them"
+    }
+
+    /// Accounts for a file that is gone, and returns a warning unless all of its content is known to have been read.
+    mutating func retireIfGone() -> String? {
+        guard let file = self.file, file.state == .gone, !self.isRetired else { return nil }
+        (self.isRetired, self.checkpointName) = (true, nil)
+        let record = file.record
+        guard !record.isSkipped else { return nil }
+        if let warning = self.unreadBytesWarning(record) { return warning + ", and no copy was found" }
+        let isPartlyRead = record.kind != .plain && self.completeStamp != record.stamp
+        guard record.isActive || isPartlyRead else { return nil }
+        return "'\(record.location)' was removed or truncated, and no copy was found; anything that it had after byte "
+            + "\(max(self.progress.cursor.offset, self.progress.position)) is lost"
+    }
+
+    private func unreadBytesWarning(_ record: FileRecord) -> String? {
+        let cursor = self.progress.cursor
+        // The end of a record that is still to be skipped is not known.
+        guard cursor.skip != .record || self.progress.position < record.length else { return nil }
+        let count = record.length - max(cursor.offset, record.head.offset)
+        guard count > 0 else { return nil }
+        return
+            "\(count) bytes of '\(record.path)' from byte \(record.length - count) on are lost: the file was removed or "
+            + "truncated before they were read"
+    }
+
+    /// Returns the name of the split for a checkpoint at the current progress.
+    mutating func currentName() -> String {
+        let name = self.checkpointName ?? self.name(at: self.progress, isCurrent: true)
+        self.checkpointName = name
+        return name
+    }
+
+    /// Returns the name of the split for a checkpoint, which may be at an earlier record than the current one.
+    func name(at progress: Progress, isCurrent: Bool) -> String {
+        guard let file = self.file, !file.isLegacy || file.file != nil || self.isRetired else { return self.name }
+        var bookmark = FileBookmark(record: file.record, position: progress.position, cursor: progress.cursor)
+        // A copy may end before the cursor, and a hole may have replaced the bytes before it.
+        if let anchor = progress.anchor, anchor.length > 0, anchor.end > file.record.head.offset,
+            file.record.kind != .plain || anchor.end <= file.readableLength || file.file == nil
+        {
+            bookmark.record.anchor = anchor
+        }
+        bookmark.isDrained = isCurrent && self.completeStamp == file.record.stamp
+        bookmark.isRetired = isCurrent && self.isRetired
+        return bookmark.name
+    }
+}

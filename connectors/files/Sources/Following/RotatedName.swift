@@ -1,0 +1,94 @@
+/// Analyses a file name for the logs from which a rotation could have derived it.
+struct RotatedName {
+    /// A name that the log could have.
+    struct Origin: Hashable {
+        let name: String
+
+        /// False if the name is as likely to belong to a separate log, as `worker-2.log` is beside `worker.log`.
+        let isCertain: Bool
+    }
+
+    /// The name without the extension of a compression format.
+    let uncompressed: String
+    let isCompressed: Bool
+
+    /// The logs from which a number or a date leads to this name.
+    private(set) var origins: [Origin] = []
+
+    /// Whether the name ends in a number or a date, as `app.log.1` does.
+    private(set) var hasSuffix = false
+
+    private static let compressions = [".gz", ".bz2", ".xz", ".zst", ".lz4"]
+
+    /// A number with this many digits is taken for a date.
+    private static let dateDigits = 8
+
+    init(_ name: String) {
+        let compression = Self.compressions.first { name.hasSuffix($0) }
+        let bytes = Array(name.utf8.dropLast(compression?.utf8.count ?? 0))
+        self.uncompressed = String(decoding: bytes, as: UTF8.self)
+        self.isCompressed = compression != nil
+        for start in Self.numberStarts(in: bytes[...]) {
+            self.origins.append(Origin(name: String(decoding: bytes[..<start], as: UTF8.self), isCertain: true))
+        }
+        self.hasSuffix = !self.origins.isEmpty
+        guard !self.hasSuffix, let dot = bytes.lastIndex(of: UInt8(ascii: ".")) else { return }
+        for start in Self.numberStarts(in: bytes[..<dot]) {
+            let isCertain = self.isCompressed || bytes[start..<dot].count(where: Self.isDigit) >= Self.dateDigits
+            let origin = String(decoding: bytes[..<start] + bytes[dot...], as: UTF8.self)
+            self.origins.append(Origin(name: origin, isCertain: isCertain))
+        }
+    }
+
+    var isCertain: Bool { self.origins.contains(where: \.isCertain) }
+
+    /// The name with each number replaced by `0`, which all rotated files of a log have in common.
+    var shape: [UInt8] {
+        var shape: [UInt8] = []
+        for byte in self.uncompressed.utf8 {
+            let isNumber = Self.isDigit(byte)
+            if !isNumber || shape.last != UInt8(ascii: "0") { shape.append(isNumber ? UInt8(ascii: "0") : byte) }
+        }
+        return shape
+    }
+
+    /// Whether a rotation or a compression could have given this name to a file called `name`.
+    func derives(from name: String) -> Bool {
+        self.isCompressed && self.uncompressed == name || self.origins.contains { $0.name == name }
+    }
+
+    /// Returns the index of each separator that only a number or a date follows.
+    private static func numberStarts(in bytes: ArraySlice<UInt8>) -> [Int] {
+        var starts: [Int] = []
+        for index in bytes.indices.dropFirst().reversed() {
+            let byte = bytes[index]
+            if ".-_".utf8.contains(byte) {
+                if index + 1 < bytes.endIndex, self.isDigit(bytes[index + 1]) { starts.append(index) }
+            } else if !self.isDigit(byte), !":TZ".utf8.contains(byte) {
+                break
+            }
+        }
+        return starts
+    }
+
+    private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
+}
+
+/// A path split at its last slash.
+struct PathParts {
+    /// Ends in a slash, or is empty for the working directory.
+    let directory: String
+    let name: String
+
+    init(_ path: String) {
+        let start = path.lastIndex(of: "/").map { path.index(after: $0) } ?? path.startIndex
+        self.directory = String(path[..<start])
+        self.name = String(path[start...])
+    }
+
+    /// The name without its last extension.
+    var stem: String { self.name.dropFirst().lastIndex(of: ".").map { String(self.name[..<$0]) } ?? self.name }
+
+    /// The directory above ``directory``, as far as the path names it.
+    var parent: String { PathParts(String(self.directory.dropLast())).directory }
+}
