@@ -52,7 +52,8 @@ class InDirectory(unittest.TestCase):
 
     def run_program(self, program, *options, code=0, stdin=b""):
         (self.directory / "job.fl").write_text(program)
-        done = subprocess.run([WEIR, "run", "job.fl", *options], cwd=self.directory, input=stdin, capture_output=True, timeout=60)
+        done = subprocess.run([WEIR, "run", "job.fl", *options], cwd=self.directory, input=stdin, capture_output=True, timeout=60,
+                              check=False)
         self.notes = done.stderr.decode()
         self.assertEqual(done.returncode, code, self.notes)
         return sorted(done.stdout.decode().splitlines())

@@ -264,7 +264,8 @@ extension FileTracker {
     /// Warns of a rotated file that is too short to be compared with the fingerprint of a missing file.
     private mutating func warnIfAmbiguous(_ file: DiskFile, _ name: RotatedName, _ sample: ContentSample, home: String)
     {
-        let homes = [home] + name.origins.map { PathParts(file.path).directory + $0.name }
+        let parts = PathParts(file.path)
+        let homes = [home] + name.origins.flatMap { [parts.directory + $0.name, parts.parent + $0.name] }
         let missing = homes.flatMap { self.generations[$0] ?? [] }.first { index in
             let record = self.files[index].record
             return self.files[index].state == .missing && !self.files[index].isLegacy && record.isActive

@@ -64,9 +64,11 @@ extension FileTracker {
     /// Puts the most specific fingerprint first, and then the most plausible file for it.
     private func order(_ index: Int, _ candidate: Candidate, _ sample: ContentSample) -> [Int64] {
         let (record, file) = (self.files[index].record, candidate.file)
-        let name = PathParts(file.path).name
+        let (name, isAtHome) = (PathParts(file.path).name, record.location == record.home)
+        // A replacement at the same path precedes a rotated file, which may be an unfinished copy of that replacement.
         let evidence = [
-            file.id.inode == record.inode, record.isOrigin(of: RotatedName(name)), file.path == record.location,
+            file.id.inode == record.inode, file.path == record.location || file.path == record.path && isAtHome,
+            record.isOrigin(of: RotatedName(name)),
             candidate.isMatched, name.hasPrefix(PathParts(record.home).stem),
         ]
         return [

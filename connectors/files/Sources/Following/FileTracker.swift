@@ -294,7 +294,9 @@ struct FileTracker: Sendable {
         (new.record.inode, new.record.stamp, new.record.kind) = (file.id.inode, file.stamp, sample.kind)
         new.readableLength = sample.tail?.end ?? 0
         let hasGrown = isSameFile && new.readableLength > old.record.length
-        if hasGrown, old.record.isCopy, !candidate.isMatched {
+        if hasGrown, old.record.isCopy, !candidate.isMatched,
+            !old.record.isOrigin(of: RotatedName(PathParts(file.path).name))
+        {
             // A real copy doesn't grow. This file only resembles one, and may be the output of this stream.
             new.readableLength = old.record.length
         } else {
