@@ -194,7 +194,12 @@ extension CompiledStream {
         deadLetters: OutputBlock? = nil
     ) -> SinkStage {
         guard let last = self.stages.last else { preconditionFailure("a stream without a window has a stage") }
-        let formatter = StreamFormatter(form: form, format: self.plan.definition.settings.sinkFormat, content: .records, warnings: self.warnings)
+        let formatter = StreamFormatter(
+            form: form,
+            format: self.plan.definition.settings.sinkFormat,
+            content: .records,
+            warnings: self.warnings
+        )
         let options = self.plan.definition.outputMessages
         let host = SinkHost(
             formatter: MessageFormatter(formatter, options: options),

@@ -35,7 +35,7 @@ struct StageSurroundings: ~Copyable {
 
     mutating func addSplit(_ origin: SplitOrigin?) {
         self.origins.append(origin)
-        if origin?.place?.fields.isEmpty == false { self.hasFields = true }
+        if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
     }
 
     /// Whether a message of this split gets other fields from its folders than the previous message.

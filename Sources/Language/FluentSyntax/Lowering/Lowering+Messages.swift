@@ -95,7 +95,7 @@ extension Lowering {
         return Builtin(name: name).map { builtin in
             let signature = builtin.signature
             // These gained an optional argument; with that many arguments, released programs send a message.
-            if [.round, .sort, .sortBy].contains(builtin) { return count == signature.minimumCount }
+            if [.round, .sort, .sortBy, .setTimer].contains(builtin) { return count == signature.minimumCount }
             return !builtin.optionNames.isEmpty || builtin.takesZone
                 || count >= signature.minimumCount && count <= signature.maximumCount ?? count
         }

@@ -268,7 +268,7 @@ final class FollowingReader: FileStreamReader {
 
     func place(of split: Int) -> SplitPlace {
         let path = FileBookmark.path(in: self.splits[split].name)
-        return SplitPlace(file: path, fields: self.readsFolders ? FolderFields.of(path: path) : [])
+        return self.readsFolders ? FolderFields.place(of: path) : SplitPlace(file: path)
     }
 
     func isRetired(_ split: Int) -> Bool { self.splits[split].isRetired }
