@@ -49,6 +49,7 @@ class Values(harness.WithDirectory):
                 ("(let [[word count] (first xs)] [word count])", '["a" 2]'),
                 ("(let [[a b] (first xs)] [a b])", '["a" 2]'),
                 ("(for ([key name] (reverse xs)) [name key])", '[[2 "a"]]'),
+                ("(let ((b 5)) (let [[a b] (first xs)] [a first]))", '[5 [["a" 2]]]'),
                 ("(let [[a b] [xs 1]] [a b])", '[[["a" 2]] 1]'),
             ],
             '(define xs [["a" 2]])',

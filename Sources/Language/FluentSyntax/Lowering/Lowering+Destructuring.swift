@@ -93,8 +93,8 @@ extension Lowering {
 
     /// Whether bindings alternate between targets and values, instead of being `(target value)` pairs.
     ///
-    /// `[[a b] (f x)]` has both shapes. The reading in which all names are defined wins. If both qualify, brackets
-    /// throughout mean pairs, as they do in released programs.
+    /// `[[a b] (f x)]` has both shapes. The reading in which all names are defined wins. If both qualify, they
+    /// are pairs, as in released programs, unless `b` is a builtin, as in `[[word count] (first xs)]`.
     mutating func areAlternating(_ items: [SyntaxNode]) -> Bool {
         guard let first = items.first, first.elements != nil else { return true }
         let targets = stride(from: 0, to: items.count, by: 2).map { items[$0] }
@@ -111,8 +111,10 @@ extension Lowering {
             boundAsPatterns.formUnion(items[index].patternNames)
         }
         guard fitsPairs == fitsPatterns else { return fitsPatterns }
-        guard items.allSatisfy(\.isPattern) else { return true }
-        guard fitsPairs else { return false }
+        let isMixed = !items.allSatisfy(\.isPattern)
+        guard fitsPairs else { return isMixed }
+        let isOwn = pairs[0][1].patternNames.allSatisfy { self.scope.contains($0) || self.globals[$0] != nil }
+        if isMixed, !isOwn { return true }
         self.diagnostics.warning(
             "ambiguous-binding",
             "this is read as a name and its value, not as a pattern",
