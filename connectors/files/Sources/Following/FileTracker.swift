@@ -203,7 +203,8 @@ struct FileTracker: Sendable {
         else { return }
         let record = self.files[index].record
         // The anchor of an unchanged compressed file is not worth a full decompression.
-        guard record.match(file, on: disk, checksAnchor: file.stamp != record.stamp) == .full else { return }
+        let match = record.match(file, on: disk, holeEnd: sample.start, checksAnchor: file.stamp != record.stamp)
+        guard match == .full else { return }
         self.bind(index, to: Candidate(file: file, isMatched: isMatched), sample, scan, disk)
     }
 
@@ -220,7 +221,7 @@ struct FileTracker: Sendable {
             // The sample is taken before the verification, so that a truncation between the two can't go unnoticed.
             switch disk.inspect(file) {
             case .content(let sample):
-                switch self.files[index].record.match(file, on: disk) {
+                switch self.files[index].record.match(file, on: disk, holeEnd: sample.start) {
                 case .full:
                     // The attribute cache of a network file system can report an earlier size.
                     if let end = sample.tail?.end, end < self.files[index].readableLength { return }

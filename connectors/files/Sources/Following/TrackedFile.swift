@@ -75,13 +75,22 @@ enum ContentMatch {
 }
 
 extension FileRecord {
+    private static let sectorBytes: Int64 = 512
+
     /// Compares a file with the fingerprint.
-    func match(_ file: DiskFile, on disk: some FileInspector, checksAnchor: Bool = true) -> ContentMatch {
+    ///
+    /// `holeEnd` is the end of the file's leading hole, if the file is the one that had the content before.
+    func match(
+        _ file: DiskFile,
+        on disk: some FileInspector,
+        holeEnd: Int64 = 0,
+        checksAnchor: Bool = true
+    ) -> ContentMatch {
         guard let head = disk.bytes(of: file, at: self.head.offset, count: self.head.length) else { return .unknown }
         let hasHead = self.head.matches(head)
         guard checksAnchor, let anchor = self.anchor, anchor.end > 0 else { return hasHead ? .full : .different }
-        // `fallocate --punch-hole` frees the beginning of a log and keeps the rest in place.
-        let isPunched = head.first == 0 && anchor.length > 0 && file.id.inode == self.inode
+        // `fallocate --punch-hole` frees whole sectors at the beginning of a log, and keeps the rest in place.
+        let isPunched = holeEnd > self.head.offset && holeEnd.isMultiple(of: Self.sectorBytes) && anchor.length > 0
         guard hasHead || isPunched else { return .different }
         let count = max(anchor.length, 1)
         guard let bytes = disk.bytes(of: file, at: anchor.end - Int64(count), count: count) else { return .unknown }
