@@ -64,6 +64,23 @@ import Testing
         #expect(read.map(\.position) == Array(first..<15))
     }
 
+    @Test func `no record is skipped if the first retained records arrive in one batch`() throws {
+        let cluster = MockCluster()
+        cluster.createTopic("clicks")
+        let record = TestRecord(value: String(repeating: "x", count: 100_000), time: 5)
+        let client = try NativeClient(cluster.brokers, ["linger.ms": "1000", "batch.num.messages": "5"])
+        for _ in 0..<15 { try client.produce("clicks", Array(repeating: record, count: 5)) }
+        let source = try KafkaSource.make(["clicks"], brokers: cluster.brokers)
+        let first = try #require(try source.discoverSplits().first).position
+        let driver = try StreamDriver(source)
+
+        try driver.reader.add([StreamSplit(name: "clicks/0", position: first, recordTime: 5)])
+        let read = try driver.read { $0.last?.position == 74 }
+
+        #expect(first > 1)
+        #expect(read.map(\.position) == Array(first..<75))
+    }
+
     @Test func `a topic that is made anew while it is read isn't read on`() throws {
         let properties: [String: SettingValue] = ["topic.metadata.refresh.interval.ms": .integer(200)]
         let source = try KafkaSource.make(

@@ -28,6 +28,9 @@ final class KafkaReader: StreamReader {
     private var splits: [PartitionProgress] = []
     private var pausedSplits: Set<Int> = []
 
+    /// The splits that were repositioned after the current batch was received; the rest of that batch is ignored for them.
+    private var staleSplits: Set<Int> = []
+
     /// How many disturbances the client had told of when logs were last doubted.
     private var disturbanceCount = 0
 
@@ -131,8 +134,8 @@ final class KafkaReader: StreamReader {
             }
             let first = self.messageCount
             self.messageCount += received
-            let doubted = self.doubtLogs()
-            try self.take(first..<self.messageCount, into: block, without: doubted)
+            self.staleSplits = self.doubtLogs()
+            try self.take(first..<self.messageCount, into: block)
             if received < wanted { break }
             rounds += 1
         }
@@ -221,6 +224,7 @@ final class KafkaReader: StreamReader {
         if let failure = leavingFailure ?? beginningFailure {
             throw failure.error("begin to read \(partition.name)", self.configuration)
         }
+        self.staleSplits.insert(number)
         // The library may have another address for the topic from now on.
         self.places = [:]
         self.lastPlace = nil
@@ -236,15 +240,11 @@ final class KafkaReader: StreamReader {
 
     // MARK: - Messages
 
-    private func take(
-        _ received: Range<Int>,
-        into block: MessageBlock,
-        without doubted: Set<Int>
-    ) throws(ConnectorError) {
+    private func take(_ received: Range<Int>, into block: MessageBlock) throws(ConnectorError) {
         for index in received {
             guard let message = unsafe self.messages[index] else { continue }
             let number = unsafe self.number(of: message)
-            if !doubted.isEmpty, let number, doubted.contains(number) { continue }
+            if !self.staleSplits.isEmpty, let number, self.staleSplits.contains(number) { continue }
             guard unsafe message.pointee.err == RD_KAFKA_RESP_ERR_NO_ERROR else {
                 try unsafe self.takeEvent(message, of: number)
                 continue
