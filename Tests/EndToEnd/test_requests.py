@@ -120,6 +120,15 @@ class Requests(harness.WithDirectory):
         received = self.exchange("".join(f"GET {path} HTTP/1.1\r\n\r\n" for path in paths).encode())
         self.assertEqual(re.findall(rb"\r\n\r\n(\d+)", received), [b"5000050000", b"0", b"1"] * 200)
 
+    def test_responses_keep_their_order_when_the_socket_is_full(self):
+        bodies = [bytes([65 + number % 26]) * (20_000 if number % 50 == 0 else 9_000) for number in range(1_500)]
+        requests = b"".join(b"POST /echo HTTP/1.1\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body) for body in bodies)
+        with serving.connect(self.web) as connection, concurrent.futures.ThreadPoolExecutor(1) as pool:
+            sending = pool.submit(lambda: (connection.sendall(requests), connection.shutdown(socket.SHUT_WR)))
+            concurrent.futures.wait([sending], timeout=0.3)
+            received = connection.makefile("rb").read()
+        self.assertTrue([part.split(b"\r\n\r\n")[1] for part in received.split(b"HTTP/1.1 200")[1:]] == bodies)
+
     def test_simple_and_chunked_requests_share_a_connection(self):
         simple = b"POST /echo HTTP/1.1\r\nContent-Length: 1\r\n\r\n"
         chunked = b"POST /echo HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\n2\r\n0\r\n\r\n"

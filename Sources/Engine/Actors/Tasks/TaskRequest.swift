@@ -4,7 +4,8 @@ package import FluentSyntax
 /// A task that is about to start.
 package struct TaskRequest: Sendable {
     package enum Input: Sendable {
-        case http(IncomingRequest)
+        /// Indirect, because a request is copied through several queues.
+        indirect case http(IncomingRequest)
         /// The index of an operation, and the encoded argument of the entry.
         case call(index: Int, argument: [UInt8]?)
     }

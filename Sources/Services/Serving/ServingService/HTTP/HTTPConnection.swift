@@ -1,6 +1,7 @@
 internal import ActorService
 internal import DequeModule
 internal import Engine
+internal import Glibc
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -37,6 +38,12 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// The bytes that this connection has charged to the listener's budget.
     private var chargedBytes = 0
     private var unsentBytes = 0
+
+    /// The socket of a connection without TLS, to which small responses are written directly while the channel holds none.
+    private let descriptor: NIOBSDSocket.Handle?
+
+    /// The small responses since the last flush, if there is a descriptor.
+    private var output: NIOCore.ByteBuffer?
     private var phase = Phase.idle
     private var deadline = NIODeadline.distantFuture
     private var timer: (due: NIODeadline, task: Scheduled<Void>)?
@@ -69,8 +76,10 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         of listener: HTTPListener,
         batch: TaskBatch,
         limits: ServiceDefinition.Limits,
+        descriptor: NIOBSDSocket.Handle?,
         isAdmitted: Bool
     ) {
+        self.descriptor = descriptor
         (self.loop, self.listener, self.batch, self.limits) = (channel.eventLoop, listener, batch, limits)
         self.client = channel.remoteAddress?.ipAddress ?? ""
         if !isAdmitted { self.refuse(503, "the service has \(limits.connections) connections; try again later") }
@@ -183,9 +192,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Starts the next requests, as long as they are answered at once and the client reads the responses.
     private func advance() {
         guard let context = self.context, !exchange(&self.isAdvancing, with: true) else { return }
-        while self.current == nil, !self.isOutputClosed, self.unsentBytes == 0, context.channel.isWritable,
-            let next = self.queue.popFirst()
-        {
+        while self.current == nil, !self.isOutputClosed, !self.isBlocked, let next = self.queue.popFirst() {
             switch next {
             case .request(let head, let body):
                 let exchange = HTTPExchange(head, on: self, hasMoreInput: !self.isInputClosed || !self.queue.isEmpty)
@@ -200,6 +207,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
         self.isAdvancing = false
         guard !self.isInRead else { return }
+        self.sendOutput()
         if exchange(&self.needsFlush, with: false) { context.flush() }
         if self.wantsRead { self.read(context: context) }
         if self.isInputClosed, self.current == nil, self.queue.isEmpty { self.closeOutput() }
@@ -217,12 +225,42 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     /// Writes a part of the current response; `sent` learns whether the socket has accepted it.
     func write(_ buffer: NIOCore.ByteBuffer, sent: (@Sendable (Bool) -> Void)? = nil) {
         guard let context = self.context, !self.isOutputClosed else { return sent?(false) ?? () }
-        let count = buffer.readableBytes
-        self.needsFlush = true
-        guard count > Self.unchargedBytes || sent != nil else {
+        guard buffer.readableBytes <= Self.unchargedBytes, sent == nil else {
+            self.sendOutput()
+            self.enqueue(buffer, sent: sent)
+            if sent != nil { self.advance() }
+            return
+        }
+        guard self.descriptor != nil else {
+            self.needsFlush = true
             return context.write(self.wrapOutboundOut(buffer), promise: nil)
         }
+        if self.output?.writeImmutableBuffer(buffer) == nil { self.output = buffer }
+        if self.output?.readableBytes ?? 0 > Self.unchargedBytes { self.sendOutput() }
+    }
+
+    /// Whether the client must read before the next request starts.
+    private var isBlocked: Bool {
+        self.unsentBytes > 0 || (self.descriptor == nil && self.context?.channel.isWritable == false)
+    }
+
+    /// The channel gets what the socket does not accept, and so also reports any error.
+    private func sendOutput() {
+        guard var output = self.output.take() else { return }
+        // An active channel has not closed its descriptor.
+        if let descriptor = self.descriptor, self.unsentBytes == 0, self.context?.channel.isActive == true {
+            unsafe output.readWithUnsafeReadableBytes { bytes in
+                max(0, unsafe send(descriptor, bytes.baseAddress, bytes.count, Int32(MSG_DONTWAIT | MSG_NOSIGNAL)))
+            }
+        }
+        if output.readableBytes > 0 { self.enqueue(output, sent: nil) }
+    }
+
+    private func enqueue(_ buffer: NIOCore.ByteBuffer, sent: (@Sendable (Bool) -> Void)?) {
+        guard let context = self.context else { return sent?(false) ?? () }
+        let count = buffer.readableBytes
         self.unsentBytes += count
+        self.needsFlush = true
         context.write(self.wrapOutboundOut(buffer)).whenComplete { result in
             self.unsentBytes -= count
             // Progress restarts the timeout.
@@ -230,7 +268,6 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
             sent?((try? result.get()) != nil)
             self.advance()
         }
-        if sent != nil { self.advance() }
     }
 
     /// Ends the current response.
@@ -246,6 +283,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     private func closeOutput() {
         guard let context = self.context, !exchange(&self.isOutputClosed, with: true) else { return }
         (self.ignoresInput, self.reading, self.queue) = (true, nil, [])
+        self.sendOutput()
         self.unsentBytes += 1
         context.writeAndFlush(self.wrapOutboundOut(NIOCore.ByteBuffer())).whenComplete { _ in
             self.unsentBytes -= 1
@@ -257,7 +295,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     // MARK: Timeouts
 
     private var currentPhase: Phase {
-        if self.unsentBytes > 0 || self.context?.channel.isWritable == false { return .writing }
+        if self.isBlocked { return .writing }
         if self.isOutputClosed { return .draining }
         if self.current != nil { return .handler }
         if self.reading != nil { return .body }

@@ -171,8 +171,11 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
     func end() { self.connection.end(keepsAlive: self.framing.keepsAlive) }
 
     private func buffer(of given: OutgoingResponse) -> NIOCore.ByteBuffer {
+        guard let span = self.span else {
+            return ResponseWriter.buffer(given, framing: self.framing, date: &self.connection.date)
+        }
         var response = given
-        if let span = self.span { response.headers.append(("traceparent", span.context.traceparent)) }
+        response.headers.append(("traceparent", span.context.traceparent))
         return ResponseWriter.buffer(response, framing: self.framing, date: &self.connection.date)
     }
 

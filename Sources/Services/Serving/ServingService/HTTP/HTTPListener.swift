@@ -88,7 +88,17 @@ final class HTTPListener: Sendable {
         }
         channel.closeFuture.whenComplete { _ in self.state.withLock { $0.connections[id] = nil } }
         try tls?.secureServer(channel)
-        let connection = HTTPConnection(channel, of: self, batch: batch, limits: limits, isAdmitted: isAdmitted)
+        let socket = try channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
+            $0
+        }
+        let connection = HTTPConnection(
+            channel,
+            of: self,
+            batch: batch,
+            limits: limits,
+            descriptor: tls == nil ? socket : nil,
+            isAdmitted: isAdmitted
+        )
         try channel.pipeline.syncOperations.addHandlers(SimpleRequestDecoder(connection, limits: limits), connection)
     }
 
