@@ -133,10 +133,11 @@ package final class ActorNodeService: NodeService, DataFollower {
     }
 
     package func received(_ message: [UInt8], from node: ReplicaID) {
-        guard let (program, typeCount, frame) = ActorFrame.read(message) else { return }
-        guard let host = self.hosts.withLock({ $0[program] }), host.life == self.state.withLock({ $0.life }) else {
-            return
-        }
+        let addressed = JobFrame(message)
+        guard let (program, typeCount, frame) = ActorFrame.read(addressed?.frame ?? message),
+            let host = self.hosts.withLock({ $0[program] }), host.life == self.state.withLock({ $0.life }),
+            addressed == nil || addressed?.job == host.job
+        else { return }
         host.system?.transients?.receive(frame, typeCount: typeCount, from: node.node)
     }
 
@@ -200,9 +201,11 @@ package final class ActorNodeService: NodeService, DataFollower {
             surroundings.directory = self.node.configuration.directory
             surroundings.isLate =
                 self.state.withLock { $0.arrival }.map { self.clock.now - $0 < Self.catchingUp } ?? true
-            surroundings.transmit = { [node = self.node] frame, number in
+            surroundings.transmit = { [node = self.node, job = program.job] frame, number in
                 node.post { node in
-                    if let id = node.directory.nodes[number]?.id { node.tell(frame, to: id, of: .data) }
+                    guard let id = node.directory.nodes[number]?.id else { return }
+                    let isKnown = node.version(of: .data) >= DataCommand.clockForm
+                    node.tell(isKnown ? JobFrame(job: job, frame: frame).encoded : frame, to: id, of: .data)
                 }
             }
             let system =

@@ -32,6 +32,14 @@ package final class ServiceHost: TaskHosts {
         /// The instances that were running, which remain announced until the next version starts.
         let instances: [AnnouncedInstance]
         var drained: [@Sendable () -> Void]
+
+        /// The version before the one that stops, if this node is late and still runs it.
+        let earlier: [HostedProgram]
+
+        /// Whether a running version is one that must not take new requests.
+        func stops(_ program: HostedProgram, at now: Int64) -> Bool {
+            program.job == self.job || (now < self.drainEnd && self.earlier.contains { $0 === program })
+        }
     }
 
     private struct State {
@@ -127,6 +135,7 @@ package final class ServiceHost: TaskHosts {
     /// Lets new requests to a program wait for its next version; `drained` is called when those in flight have ended.
     func drain(_ name: String, job: UInt64, drained: @escaping @Sendable () -> Void) {
         let now = self.clock.milliseconds
+        let hosted = self.state.withLock { $0.programs }.compactMap(\.running?.program)
         self.state.withLock { state in
             let running = state.announcement.instances.filter { $0.job == job }
             let known = state.replacements[name]
@@ -135,7 +144,8 @@ package final class ServiceHost: TaskHosts {
                 end: now + Self.replacementMilliseconds,
                 drainEnd: now + Self.drainMilliseconds,
                 instances: running.isEmpty ? known?.instances ?? [] : running,
-                drained: (known?.drained ?? []) + [drained]
+                drained: (known?.drained ?? []) + [drained],
+                earlier: hosted.filter { $0.name == name && $0.job < job }
             )
         }
         self.reconcileSoon()
@@ -274,18 +284,19 @@ package final class ServiceHost: TaskHosts {
 
     /// Drains the programs that are being replaced, and returns the replacements that are still in progress.
     private func advanceReplacements(_ programs: [ProgramServices], at now: Int64) -> [String: Replacement] {
-        let named = programs.compactMap { program in program.running.map { (name: $0.program.name, program: program) } }
+        let named = programs.compactMap { services in services.running.map { (hosted: $0.program, services: services) }
+        }
         var drained: [@Sendable () -> Void] = []
         let replacements = self.state.withLock { state in
-            for (name, program) in named {
-                program.setDraining(
-                    state.replacements[name].map { program.job == $0.job && now < $0.end } ?? false
+            for (hosted, services) in named {
+                services.setDraining(
+                    state.replacements[hosted.name].map { $0.stops(hosted, at: now) && now < $0.end } ?? false
                 )
             }
             for (name, replacement) in state.replacements {
-                let versions = named.filter { $0.name == name }.map(\.program)
-                let isOver = now >= replacement.end || versions.contains { $0.job != replacement.job }
-                if isOver || now >= replacement.drainEnd || !versions.contains(where: \.isBusy) {
+                let versions = named.filter { $0.hosted.name == name }
+                let isOver = now >= replacement.end || versions.contains { !replacement.stops($0.hosted, at: now) }
+                if isOver || now >= replacement.drainEnd || !versions.contains(where: \.services.isBusy) {
                     drained += replacement.drained
                     state.replacements[name]?.drained = []
                 }

@@ -102,13 +102,13 @@ final class ServiceInstance: Sendable {
 
     /// The response to `/readyz` or `/openapi.json`, which bypass the middleware, unless the service has that very route.
     func probeResponse(to request: IncomingRequest, _ match: RouteTable.Match) -> OutgoingResponse? {
+        if case .route(_, let parameters) = match, parameters.isEmpty { return nil }
         let isReadiness = request.path.utf8.elementsEqual("/readyz".utf8)
         guard isReadiness || request.path.utf8.elementsEqual("/openapi.json".utf8),
             ["GET", "HEAD"].contains(request.method)
         else {
             return nil
         }
-        if case .route(_, let parameters) = match, parameters.isEmpty { return nil }
         guard isReadiness else {
             return OutgoingResponse(status: 200, body: .json(Array(OpenAPIDocument.text(of: self.definition).utf8)))
         }
