@@ -63,6 +63,15 @@ class InDirectory(unittest.TestCase):
 
 
 class Rotations(InDirectory):
+    def test_a_banner_that_the_next_generation_repeats_is_read_again(self):
+        self.append(b"started\n")
+        self.assertEqual(self.resume(stream()), ["started"])
+        rotated = self.log.rename(self.log.with_name("app.log.1"))
+        self.append(b"started\nx\n")
+        self.append(gzip.compress(rotated.read_bytes()), "logs/app.log.1.gz")
+        rotated.unlink()
+        self.assertEqual(self.resume(stream()), ["started", "x"])
+
     def test_generations_that_are_compressed_while_the_stream_is_stopped_are_read_once(self):
         self.append(text(0, 2))
         self.assertEqual(self.resume(stream()), entries(0, 2))

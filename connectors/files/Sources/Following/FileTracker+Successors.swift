@@ -65,10 +65,13 @@ extension FileTracker {
     private func order(_ index: Int, _ candidate: Candidate, _ sample: ContentSample) -> [Int64] {
         let (record, file) = (self.files[index].record, candidate.file)
         let (name, isAtHome) = (PathParts(file.path).name, record.location == record.home)
+        let isRotated = record.isOrigin(of: RotatedName(name))
+        // A short log may be only a banner, which the next generation repeats.
+        let isWholeBanner = record.length < Self.distinctiveLength && sample.headDigest.end == record.length
         // A replacement at the same path precedes a rotated file, which may be an unfinished copy of that replacement.
         let evidence = [
-            file.id.inode == record.inode, file.path == record.location || file.path == record.path && isAtHome,
-            record.isOrigin(of: RotatedName(name)),
+            file.id.inode == record.inode, isRotated && isWholeBanner,
+            file.path == record.location || file.path == record.path && isAtHome, isRotated,
             candidate.isMatched, name.hasPrefix(PathParts(record.home).stem),
         ]
         return [
