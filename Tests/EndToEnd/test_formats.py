@@ -75,7 +75,7 @@ class Formats(unittest.TestCase):
             os.mkfifo(path)
 
         def fill():
-            for path, content in zip(paths, contents):
+            for path, content in zip(paths, contents, strict=True):
                 with contextlib.suppress(BrokenPipeError):
                     path.write_bytes(content if isinstance(content, bytes) else content.encode())
 
@@ -257,6 +257,10 @@ class Advice(Formats):
         self.follow(content, INFER, self.TYPES, ["24.5\t2", "120\t3", "#DIV/0!\t4"], '(get row "unit price") (+ 1 (get row :v))',
                     choice=1)
 
+    def test_suggested_types_keep_an_inferred_decimal_comma(self):
+        content = "k;v\na;1.000\na;3,5\na;2,5\na;k.A.\n"
+        self.follow(content, INFER, self.TYPES + " :decimal \",\" and :on-error 'skip", ["a\t1006.0"], rest=SUM)
+
     def test_an_odd_cell_without_a_header(self):
         self.follow("a,1\na,2\na,x\n", ":types 'infer", self.TYPES + " and :on-error 'skip", ["a\t3"], "(first row) (last row)", SUM)
 
@@ -322,7 +326,8 @@ class Advice(Formats):
     def test_a_missing_column(self):
         self.write("in.csv", "k\na\n")
         said = self.weir(job(table(), '(get row :k) (nil? (get row "unit price"))')).said
-        self.expect(self.weir(job(table(), "(get row :k) (nil? %s)" % re.search(r"\(get row [^)]* nil\)", said)[0])), ["a\ttrue"])
+        advice = re.search(r"\(get row [^)]* nil\)", said)[0]
+        self.expect(self.weir(job(table(), f"(get row :k) (nil? {advice})")), ["a\ttrue"])
 
     def test_types_without_a_header(self):
         self.follow("a,1\na,2\n", ":types {:price 'float}", r":types \{:column[^}]*\}", ["a\t3.0"], "(first row) (last row)", SUM)

@@ -31,6 +31,15 @@ class WithHome:
         return "".join(part.read_text() for part in (self.home / "result").glob("part-*")).split()
 
 
+class Results(harness.WithDirectory):
+    def test_codes_in_text_output_stay_text(self):
+        self.write("codes.txt", "007\n+49\n7\n")
+        program = """(define-mapreduce codes :input (distributed-files "codes.txt") :output (distributed-path "out")
+                       :map (lambda (line) (emit line 1)))
+                     (for ([code _] (job:get-results (submit-job codes))) (println [code]))"""
+        self.assertEqual(sorted(self.printed(program)), ['["+49"]', '["007"]', "[7]"])
+
+
 class Batches(WithHome, harness.WithDirectory):
     def test_a_job_reads_the_output_of_this_run_under_any_spelling_of_its_path(self):
         (self.home / "link").symlink_to("between")

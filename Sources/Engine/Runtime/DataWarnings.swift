@@ -27,7 +27,7 @@ package final class DataWarnings: Hashable, Sendable {
     /// Separates the parts of a warning in the note of a worker process.
     private static let noteSeparator: Character = "\u{1F}"
 
-    private let state = Mutex(State())  // tidy:allow: subtasks share it, and lock it only to warn
+    private let state = Mutex(State())  // tidy:allow subtasks share it, and lock it only to warn
     private let reported = Atomic<UInt8>(0)
 
     package init() {}

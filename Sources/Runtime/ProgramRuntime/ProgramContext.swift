@@ -235,9 +235,7 @@ final class ProgramContext: Sendable {
         var settings = DistributedJob.Settings()
         settings.workerCount = processCount
         if let cluster = self.options.cluster {
-            settings.host = cluster.host
-            settings.place = cluster.place
-            settings.security = cluster.security
+            (settings.host, settings.place, settings.security) = (cluster.host, cluster.place, cluster.security)
             let tickets = [endpoints.sink.ticket, endpoints.deadLetters?.ticket].compactMap(\.self)
             settings.mayCommit = { cluster.mayCommit(tickets) }
             settings.keepsOutput = cluster.keepsOutput

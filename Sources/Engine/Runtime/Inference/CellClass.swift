@@ -183,7 +183,7 @@ extension Bytes {
     }
 
     /// Whether a cell that is not empty begins with a plus sign, or with a zero before another digit.
-    var hasCodePrefix: Bool {
+    package var hasCodePrefix: Bool {
         if self[0] == UInt8(ascii: "+") { return true }
         let first = self[0] == UInt8(ascii: "-") ? 1 : 0
         return first + 1 < self.count && self[first] == UInt8(ascii: "0") && self[first + 1] &- UInt8(ascii: "0") < 10

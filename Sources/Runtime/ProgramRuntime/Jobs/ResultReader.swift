@@ -116,9 +116,12 @@ final class ResultReader {
     private static var tab: Bytes { unsafe Bytes(start: Self.tabBytes.utf8Start, count: 1) }
 
     private func scalar(_ text: Bytes, in arena: inout Arena) -> Value? {
-        if let integer = NumberText.integer(of: text) { return Value(integer) }
-        if LongInteger.isCanonical(text) { return arena.makeText(.longInteger, copying: text) }
-        if let float = NumberText.float(of: text) { return Value(float) }
+        // No number is written with a leading zero or a plus sign.
+        if text.count > 0, !text.hasCodePrefix {
+            if let integer = NumberText.integer(of: text) { return Value(integer) }
+            if LongInteger.isCanonical(text) { return arena.makeText(.longInteger, copying: text) }
+            if let float = NumberText.float(of: text) { return Value(float) }
+        }
         if text.count > 0, text[0] == UInt8(ascii: "{") || text[0] == UInt8(ascii: "["),
             let value = try? JSONReader.read(text, in: &arena)
         {

@@ -7,6 +7,7 @@ struct CSVColumnTypes {
     private let names: [String]
     private let separator: UInt8
     private let isInferred: Bool
+    private let hasInferredStyles: Bool
 
     /// The columns that the program reads, or nil for all.
     private let wanted: [CSVColumn]?
@@ -30,6 +31,7 @@ struct CSVColumnTypes {
         self.names = names
         self.separator = separator
         self.isInferred = dialect.types == .inferred
+        self.hasInferredStyles = self.isInferred && given == nil
         self.wanted = wanted
     }
 
@@ -153,7 +155,9 @@ struct CSVColumnTypes {
         }
         let entries = [(column, type)] + others.prefix(Self.suggestionLimit).map { ($0, self.types[$0]) }
         let text = entries.map { "\(CSVHeader.literal(self.names[$0.0])) '\($0.1.rawValue)" }.joined(separator: " ")
-        return ":types {\(text)}"
+        // Named types guess the decimal separator for each file by itself.
+        let styles = Set(entries.filter { $0.1 != .string }.map { self.styles[$0.0] })
+        return ":types {\(text)}" + (self.hasInferredStyles && styles == [.comma] ? " :decimal \",\"" : "")
     }
 }
 
