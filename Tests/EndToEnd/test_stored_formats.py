@@ -17,7 +17,7 @@ TIMERS = """(define-stream-processor timers :source (distributed-files "events.j
     (on-event (lambda (event) (set-timer (+ (get event :ts) (parse-int (param "delay"))) (get event :name))))
     (on-timer (lambda (time name) (emit [key name (- time 1700000000000)])))))"""
 
-HEADERS = """(define-stream-processor headers :source (distributed-files "events.jsonl")
+HEADERS = """(define-stream-processor headers :source (distributed-files "events.jsonl" :follow true) :time :ts
   :sink (kafka-topic "out" :headers {"name" :name}) (filter :key))"""
 
 
