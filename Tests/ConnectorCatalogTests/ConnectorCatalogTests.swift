@@ -68,7 +68,7 @@ import Testing
             "takes one argument, the path of a directory, and got 2"
         ),
         (call("distributed-path", [.string("x")], ["compression": .string("lzma")]), "one of 'none, 'zstd"),
-        (call("stdout", options: ["zzz": .nil]), "its options are :format :header :separator :sorted"),
+        (call("stdout", options: ["zzz": .nil]), "its options are :escape-formulas :format :header"),
     ])
     func `a wrong setting of a sink is named`(call: ConnectorSettings, part: String) {
         let error = #expect(throws: ConnectorError.self) { try self.catalog.makeSink(call) }

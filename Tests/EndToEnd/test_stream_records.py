@@ -70,7 +70,8 @@ class Messages(harness.WithDirectory):
         self.assertEqual(found, ([b"\xff\x01k", b"", None], ["trace=t1"] * 3))
 
     def test_the_results_of_a_window_have_headers(self):
-        found = self.written(""":sink (TOPIC :format 'json :headers {"n" :n}) (window (global-window) (group-by :id (aggregate :n (count))))""")
+        window = "(window (global-window) (group-by :id (aggregate :n (count))))"
+        found = self.written(""":sink (TOPIC :format 'json :headers {"n" :n}) """ + window)
         self.assertEqual(found, ([b"1", b"2", b"3"], ["n=1"] * 3))
 
     def test_a_window_cannot_keep_headers(self):
@@ -100,7 +101,8 @@ class NamedTimers(WithEvents):
             time = START + 2 * number + 1
             names = [generator.choice(["a", "b", "c", None]) for _ in range(generator.randrange(4))]
             changes = [[name, None if name and generator.random() < 0.3 else (time // 20 + generator.randint(1, 4)) * 20] for name in names]
-            yield {"key": f"a rather long key {generator.randrange(12)}", "ts": time, "writes": generator.random() < 0.4, "changes": changes}
+            key = f"a rather long key {generator.randrange(12)}"
+            yield {"key": key, "ts": time, "writes": generator.random() < 0.4, "changes": changes}
 
     @staticmethod
     def model(events, life):

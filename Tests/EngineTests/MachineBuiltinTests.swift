@@ -3,7 +3,8 @@ import FluentSyntax
 import Testing
 
 @Suite struct MachineBuiltinTests {
-    @Test(arguments: [
+    /// The explicit type saves the compiler 14 seconds of inference.
+    static let values: [(String, String)] = [
         ("(+)", "0"), ("(+ 1 2.5)", "3.5"), ("(- 5)", "-5"), ("(- 0.0)", "-0.0"), ("(*)", "1"), ("(/ 2)", "0.5"),
         ("(/ 6 3)", "2"),
         ("(/ 7 2)", "3.5"), ("(/ 1 0.0)", "inf"), ("(quot -7 2)", "-3"), ("(rem -7 2)", "-1"), ("(mod -7 2)", "1"),
@@ -95,7 +96,9 @@ import Testing
         ("(parse-time \"10/Oct/2000:13:55:36 -0700\" \"dd/MMM/yyyy:HH:mm:ss Z\")", "971211336000"),
         ("(= (hash 1) (hash 1.0))", "true"), ("(= (hash {:a 1 :b 2}) (hash {\"b\" 2 \"a\" 1}))", "true"),
         ("(now)", "1700000000000"),
-    ])
+    ]
+
+    @Test(arguments: values)
     func `builtins give their values`(_ row: (String, String)) {
         #expect(MachineRunner.show(row.0) == row.1)
     }

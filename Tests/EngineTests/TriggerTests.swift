@@ -89,7 +89,8 @@ import Testing
 
     @Test func `a global window fires after every so many records of a key`() throws {
         let run = try StreamRun(.panes(.global, earlyCount: 3), parallelism: 2)
-        try run.read((1...7).map { .make("a", $0, at: $0) } + [.make("b", 1, at: 1)])
+        try run.read((1...7).map { .make("a", $0, at: $0) })
+        try run.read([.make("b", 1, at: 1)])
         try run.deliverAll()
         let early = run.takePanes()
         try run.end(0)

@@ -8,7 +8,8 @@ import Testing
 
 @Suite struct ReadCacheTests {
     private static func copy(_ key: [UInt8], in collection: Int, from store: LocalEventualStore) -> [UInt8]? {
-        var (keyBytes, value) = (ByteBuffer(), ByteBuffer())
+        var keyBytes = ByteBuffer()
+        var value = ByteBuffer()
         for byte in key { keyBytes.append(byte) }
         return store.copyValue(of: keyBytes.bytes, in: collection, to: &value) ? value.bytes.array : nil
     }

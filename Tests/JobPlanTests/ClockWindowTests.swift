@@ -55,7 +55,7 @@ import Testing
     @Test func `a program says which zones it may ask for`() throws {
         let text = """
             (define zones {:de "Europe/Berlin" :text "no zone"})
-            (format-time 0 "HH" "Asia/Tokyo")
+            (format-time 0 "HH:mm" "Asia/Tokyo")
             (format-time 0 :zone (get zones (param "land")))
             """
 

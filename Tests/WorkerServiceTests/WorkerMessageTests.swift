@@ -97,6 +97,12 @@ import WireFormat
         }
         for bytes in Self.workerMessages.map(\.bytes) {
             for count in bytes.indices {
+                // Earlier releases end their counters before the findings.
+                if case .stream(.figures(let report))? = try? WorkerMessage(Array(bytes[..<count])),
+                    report.findings.isEmpty
+                {
+                    continue
+                }
                 #expect(throws: MessageError.self) { try WorkerMessage(Array(bytes[..<count])) }
             }
         }
