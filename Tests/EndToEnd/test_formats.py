@@ -178,6 +178,29 @@ class Layout(Formats):
         self.write("in.csv", "k\tv\n" + FILLER.replace(",", "\t") + 'b\t"x\nb\ty"\n' + "a\t2\n" * 50)
         self.expect(self.weir(job(table(), "(get row :k) 1", SUM)), ["a\t20050", "b\t1"], ":quote false")
 
+    def test_holes_in_a_table_are_skipped(self):
+        content = bytes(5000) + b"k,v\na,1\n" + bytes(64) + b'"b",2' + bytes(400_000) + b"c,3\n" + bytes(100)
+        for name, data in (("in.csv", content), ("in.csv.gz", gzip.compress(content))):
+            self.write(name, data)
+            self.expect(self.weir(job(table(path=name))), ["a\t1", "b\t2", "c\t3"])
+
+    def test_holes_at_the_edges_of_splits_lose_no_record(self):
+        self.write("in.csv", b"k,v\n" + (b'"a",1\n' + bytes(64)) * 600_000)
+        self.expect(self.weir(job(table(), "(get row :k) 1", SUM), "--parallelism", "4"), ["a\t600000"])
+
+    def test_a_hole_in_a_json_document_is_skipped(self):
+        self.write("in.json", b'[\n{"k":"a","v":1},\n' + bytes(5000) + b'{"k":"b",\n"v":2}\n]\n')
+        self.expect(self.weir(job("(distributed-files \"in.json\" :format 'json)")), ["a\t1", "b\t2"])
+
+    def test_a_hole_does_not_change_the_line_number_of_an_error(self):
+        self.write("in.csv", b"k,v\na,1\n" + bytes(5000) + b"b,2\nc\n")
+        self.expect_error(self.weir(job(table())), "line 4 ")
+
+    def test_an_oversized_line_of_a_table_obeys_on_error(self):
+        self.write("in.csv", "k,v\na,1\nb," + "x" * (17 << 20) + "\nc,3\n")
+        self.expect_error(self.weir(job(table())), "the line is longer than")
+        self.assertEqual(self.weir(job(table(), rest=":on-error 'skip")).lines, ["a\t1", "c\t3"])
+
     def test_a_quoted_field_of_several_lines_is_no_reason_for_a_warning(self):
         self.write("in.csv", 'k\tv\na\t"x\ny"\n')
         self.expect(self.weir(job(table())), ["a\tx\\ny"])

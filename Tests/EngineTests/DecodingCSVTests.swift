@@ -102,10 +102,21 @@ import Testing
         #expect(found == [.map(["a": "1", "b": "2", "a_3": "3", "column4": "4", "a_2": "5", "a_4": "6"])])
     }
 
-    @Test func `a record beyond the limit is an error that names its place`() {
+    @Test func `a line beyond the limit is rejected, and reading continues`() throws {
+        for cut in [1, 3, 100] {
+            let found = try CSVProbe(recordLimitBytes: 8).read("a\n\"23456789\",x\nb\n123456789", cut: cut)
+
+            let error = CSVError.lineTooLong(limitBytes: 8)
+            let first = CSVFound.rejected(error, offset: 2, bytes: "\"2345678")
+            let last = CSVFound.rejected(error, offset: 17, bytes: "12345678")
+            #expect(found == [.list(["a"]), first, .list(["b"]), last])
+        }
+    }
+
+    @Test func `a record of several lines beyond the limit is an error that names its place`() {
         for cut in [1, 3, 100] {
             #expect(throws: CSVError.recordTooLong(offset: 2, limitBytes: 8)) {
-                try CSVProbe(recordLimitBytes: 8).read("a\n\"23456789\"\n", cut: cut)
+                try CSVProbe(recordLimitBytes: 8).read("a\n\"2345\n789\"\n", cut: cut)
             }
         }
     }

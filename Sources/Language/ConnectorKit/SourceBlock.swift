@@ -33,6 +33,9 @@ public final class SourceBlock {
     /// Otherwise an oversized line is an error of the reader.
     package var acceptsOversizedLines = false
 
+    /// Whether the owner needs the zero bytes of holes, which the files connector otherwise replaces by newlines.
+    package var keepsHoles = false
+
     /// The length limit that a line exceeds, if the block holds only the beginning of that line.
     package var exceededLimit: Int?
 

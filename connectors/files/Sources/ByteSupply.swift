@@ -16,6 +16,20 @@ protocol ByteSupply: ~Copyable {
 }
 
 extension ByteSupply where Self: ~Copyable {
+    /// Reads `count` bytes, or fewer at the end of the resource.
+    mutating func read(count: Int) throws(ConnectorError) -> [UInt8] {
+        let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 16)
+        defer { unsafe buffer.deallocate() }
+        let filled = try unsafe self.read(into: buffer)
+        return unsafe Array(buffer[..<filled])
+    }
+
+    /// Reads up to a position that is at most ``ZeroHole/minimum`` bytes ahead, and counts the zeros directly before it.
+    mutating func countZeros(before position: Int64) throws(ConnectorError) -> Int {
+        guard self.position < position else { return 0 }
+        return try self.read(count: Int(position - self.position)).reversed().prefix { $0 == 0 }.count
+    }
+
     /// Moves on to a position, by reading what is before it.
     mutating func skip(to position: Int64, of path: String) throws(ConnectorError) {
         guard self.position < position else { return }

@@ -27,8 +27,11 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     /// Memory for carried bytes that is kept from block to block: what a long line needed beyond is given back.
     private static var keptCarryBytes: Int { 1 << 20 }
 
-    /// The supply stands at the first byte to deliver.
-    init(_ supply: consuming Supply, path: String, framing: Framing, end: Int64) {
+    private var blanker: HoleBlanker
+
+    /// The supply stands at the first byte to deliver, directly after `precedingZeros` zeros.
+    init(_ supply: consuming Supply, path: String, framing: Framing, end: Int64, precedingZeros: Int = 0) {
+        self.blanker = HoleBlanker(precedingZeros: precedingZeros)
         self.supply = supply
         self.path = path
         self.framing = framing
@@ -55,10 +58,16 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     }
 
     private func readStream(into block: SourceBlock) throws(ConnectorError) {
-        block.position = self.supply.position
-        let room = unsafe UnsafeMutableRawBufferPointer(start: block.base, count: block.capacity)
-        block.count = try unsafe self.supply.read(into: room)
+        block.position = self.supply.position - Int64(self.carry.count)
+        let kept = self.restoreCarry(into: block)
+        self.carry.removeAll()
+        block.count = try kept + self.fill(block, kept..<block.capacity)
         self.isDone = block.count < block.capacity
+        guard !block.keepsHoles, block.count > 0 else { return }
+        let endsWithZero = unsafe block.base.load(fromByteOffset: block.count - 1, as: UInt8.self) == 0
+        if endsWithZero, !self.isDone { self.carry = try self.supply.read(count: ZeroHole.minimum) }
+        let following = self.carry.prefix { $0 == 0 }.count
+        unsafe self.blanker.blank(block.base, count: block.count, at: block.position, followingZeros: following)
     }
 
     private func readWhole(into block: SourceBlock, limit: Int) throws(ConnectorError) {

@@ -51,6 +51,14 @@ struct PlainSupply: ByteSupply, ~Copyable {
         return false
     }
 
+    /// Counts the zeros directly before the position, up to ``ZeroHole/minimum``.
+    mutating func countPrecedingZeros() throws(ConnectorError) -> Int {
+        let start = self.position
+        defer { self.position = start }
+        self.position = max(start - Int64(ZeroHole.minimum), 0)
+        return try self.countZeros(before: start)
+    }
+
     mutating func takeConsumed() -> Int64 {
         let counted = min(self.position, self.countedEnd)
         defer { self.reported = max(counted, self.reported) }

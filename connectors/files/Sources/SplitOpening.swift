@@ -90,8 +90,11 @@ struct SplitOpening {
         _ supply: consuming Supply
     ) throws(ConnectorError) -> any SourceReader {
         var supply = supply
+        try supply.skip(to: self.split.start - Int64(ZeroHole.minimum), of: self.path)
+        let zeros = try supply.countZeros(before: self.split.start)
+        // This reports content that ends before the start.
         try supply.skip(to: self.split.start, of: self.path)
-        return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max)
+        return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max, precedingZeros: zeros)
     }
 
     /// What was compressed is looked at like a file.
@@ -126,7 +129,8 @@ struct SplitOpening {
         if end - start > 1 << 20 { file.adviseSequential(from: start, count: end - start) }
         var supply = PlainSupply(file, status: status, start: start, end: end)
         guard case .lines = self.framing else {
-            return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max)
+            let zeros = try supply.countPrecedingZeros()
+            return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max, precedingZeros: zeros)
         }
         guard try supply.skipToLineStart(before: end) else { return EmptyReader(bytes: end - start) }
         return FramedReader(supply, path: self.path, framing: self.framing, end: end)

@@ -40,6 +40,7 @@ package struct RecordExcerpt: Sendable {
         let reader = try source.makeReader(for: split, framing: .stream)
         defer { reader.close() }
         let block = SourceBlock(capacity: 256 << 10)
+        block.keepsHoles = true
         var newlines: Int64 = 0
         var carriageReturns: Int64 = 0
         var record: [UInt8] = []

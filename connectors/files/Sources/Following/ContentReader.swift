@@ -100,7 +100,9 @@ final class ContentReader {
         }
         let split = Split(id: SplitID(rawValue: 0), resource: path, start: 0, end: nil, weightBytes: 0)
         let opening = SplitOpening(split: split, framing: .stream, encoding: encoding)
-        self.decoded = (try opening.makeReader(duplicate, nil, content), SourceBlock(capacity: blockBytes))
+        let block = SourceBlock(capacity: blockBytes)
+        block.keepsHoles = true
+        self.decoded = (try opening.makeReader(duplicate, nil, content), block)
     }
 
     deinit {

@@ -8,7 +8,9 @@ package enum CSVError: Error, Hashable, Sendable {
     case unclosedQuote(offset: Int64)
     /// A record has other fields than the header names, which may be in another line.
     case fieldCount(expected: Int, actual: Int, headerLine: Int?)
+    /// A record of several lines exceeds the limit.
     case recordTooLong(offset: Int64, limitBytes: Int)
+    case lineTooLong(limitBytes: Int)
     /// The header lacks a column that the program reads.
     case missingColumn(String, names: [String], nearest: String?, likelySeparator: UInt8?)
     /// A column that is to have a type isn't there.
@@ -39,6 +41,7 @@ extension CSVError: CustomStringConvertible {
         case .recordTooLong(let offset, let limitBytes):
             "can't read the CSV record at byte \(offset): it is longer than \(limitBytes) bytes; "
                 + "look for a quote that isn't closed, or \(Self.quoteAdvice)"
+        case .lineTooLong(let limitBytes): "the line is longer than \(limitBytes) bytes; is it really a file of CSV?"
         case .missingColumn(let name, let names, let nearest, let separator): Self.text(name, names, nearest, separator)
         case .untypedColumn(let name, let names):
             "can't give the column '\(name)' its type: there is none in the header, which has \(Self.list(names)); "

@@ -13,6 +13,9 @@ package struct CSVReader: ~Copyable {
     /// Bytes of one record.
     package static let recordLimitBytes = 16 << 20
 
+    /// The bytes that are kept of a longer line.
+    private static let excerptBytes = 1 << 10
+
     private let dialect: CSVDialect
     private let columns: [CSVColumn]?
     private let recordLimitBytes: Int
@@ -138,7 +141,7 @@ package struct CSVReader: ~Copyable {
 
     /// The block's next record.
     ///
-    /// - Throws: What makes the rest of the resource useless: a header that can't be, a record beyond the limit.
+    /// - Throws: What makes the rest of the resource useless: a bad header, an oversized record of several lines.
     @inline(__always)
     package mutating func next() throws(CSVError) -> CSVStep {
         while self.index < self.block.count {
@@ -169,8 +172,9 @@ package struct CSVReader: ~Copyable {
         let start = self.index
         if self.carry.count == 0 {
             self.fields.removeAll()
-            if let end = self.scan.record(in: self.block, from: start, into: &self.fields) {
-                guard end &- start <= self.recordLimitBytes else { throw self.tooLong(at: start) }
+            if let end = self.scan.record(in: self.block, from: start, into: &self.fields),
+                end &- start <= self.recordLimitBytes
+            {
                 self.recordOffset = self.blockOffset &+ Int64(start)
                 self.record = self.block.slice(start, end)
                 self.index = end
@@ -194,11 +198,15 @@ package struct CSVReader: ~Copyable {
         let start = self.index
         let carried = self.carry.count
         if carried == 0 { self.scanner.beginRecord() }
-        self.recordOffset = self.blockOffset + Int64(start - carried)
+        let isOversized = self.scanner.fault?.kind == .oversized
+        if !isOversized { self.recordOffset = self.blockOffset + Int64(start - carried) }
         let end = self.scanner.scan(self.block, from: start, position: carried - start, into: &self.fields)
         self.index = end ?? self.block.count
-        guard carried + self.index - start <= self.recordLimitBytes else { throw self.tooLong(at: start - carried) }
         let slice = self.block.slice(start, self.index)
+        guard !isOversized, carried + slice.count <= self.recordLimitBytes else {
+            try self.discard(slice, isComplete: end != nil)
+            return end != nil
+        }
         guard end != nil, carried == 0 else {
             self.carry.append(slice)
             self.record = self.carry.bytes
@@ -209,8 +217,23 @@ package struct CSVReader: ~Copyable {
         return true
     }
 
-    private func tooLong(at index: Int) -> CSVError {
-        .recordTooLong(offset: self.blockOffset + Int64(index), limitBytes: self.recordLimitBytes)
+    /// Drops a piece of an oversized line, except for its beginning.
+    ///
+    /// - Throws: If the record has several lines: an unclosed quote may have joined any number of records.
+    @inline(never)
+    private mutating func discard(_ piece: Bytes, isComplete: Bool) throws(CSVError) {
+        let text = piece.slice(0, isComplete ? piece.count - 1 : piece.count)
+        let lineEnd = self.layout.syntax.lineEnd
+        guard unsafe !text.buffer.contains(lineEnd), unsafe !self.carry.bytes.buffer.contains(lineEnd) else {
+            throw .recordTooLong(offset: self.recordOffset, limitBytes: self.recordLimitBytes)
+        }
+        let limit = min(Self.excerptBytes, self.recordLimitBytes)
+        self.carry.truncate(to: min(self.carry.count, limit))
+        self.carry.append(text.slice(0, min(text.count, limit - self.carry.count)))
+        self.record = self.carry.bytes
+        self.isCarryUsed = isComplete
+        self.fields.removeAll()
+        self.scanner.markOversized()
     }
 
     private mutating func releaseCarry() {
@@ -266,6 +289,7 @@ package struct CSVReader: ~Copyable {
     private func error(of fault: CSVScanner.Fault) -> CSVError {
         switch fault.kind {
         case .unclosedQuote: return .unclosedQuote(offset: self.recordOffset)
+        case .oversized: return .lineTooLong(limitBytes: self.recordLimitBytes)
         case .textAfterQuote:
             let isEscaped = fault.position > 1 && self.record[fault.position - 2] == UInt8(ascii: "\\")
             return .textAfterQuote(offset: self.recordOffset + Int64(fault.position), isEscaped: isEscaped)

@@ -10,6 +10,7 @@ struct CSVScanner {
         enum Kind {
             case textAfterQuote
             case unclosedQuote
+            case oversized
         }
 
         let kind: Kind
@@ -108,6 +109,9 @@ struct CSVScanner {
         }
         _ = self.endField(self.syntax.lineEnd, at: position, into: &fields)
     }
+
+    /// Marks the record as too long, which replaces an earlier fault.
+    mutating func markOversized() { self.fault = Fault(kind: .oversized, position: 0) }
 
     private mutating func beginField(at position: Int) {
         self.fieldStart = position
