@@ -353,7 +353,7 @@ let simulation: [Target] = [
 ]
 
 let connectors: [Target] =
-    connector("files", "FilesConnector", ["Compression", "PathCalls"])
+    connector("files", "FilesConnector", ["Compression", "PathCalls", "CPlatform"])
     + connector("stdout", "StdoutConnector")
     + connector("generator", "GeneratorConnector")
     + connector("http", "HTTPConnector", ["FluentSyntax", "HTTPCore", "HTTPCalls"], testKit: ["HTTPTestKit"])
@@ -544,6 +544,7 @@ let fuzzTargets: [Target] =
         fuzz("Messages", ["WorkerService", "JobPlan", "FluentSyntax"]),
         fuzz("ClusterMessages", ["ClusterMessages"]),
         fuzz("Credentials", ["Credentials", "CoreTypes"]),
+        fuzz("Bookmarks", ["FilesConnector", "ConnectorKit"]),
         fuzz("URL", ["HTTPCore"]),
         fuzz("RaftLog", ["RaftStorage", "RaftCore", "Simulation", "CoreTypes"]),
         fuzz("Data", ["DataCore", "ClusterCore", "CoreTypes"]),

@@ -1,3 +1,4 @@
+private import CPlatform
 internal import Compression
 internal import ConnectorKit
 internal import CoreTypes
@@ -20,6 +21,9 @@ final class SharedFile: Sendable {
             return nil
         }
     }
+
+    /// A number that changes when the inode is reused for another file, or 0 if it is unknown.
+    var generation: UInt64 { weir_inode_generation(self.file.descriptor) }
 
     /// Fills a buffer from an offset, as far as the file reaches.
     func fill(_ buffer: UnsafeMutableRawBufferPointer, at offset: Int64) throws(SystemFailure) -> Int {

@@ -89,8 +89,11 @@ final class DiskInspector: FileInspector {
                 tail = try Self.tail(of: reader, from: start, size: file.stamp.size)
                 head = Array(head.prefix(Int((tail?.end ?? start) - start)))
             }
-            return head.isEmpty
-                ? .empty : .content(ContentSample(kind: reader.kind, start: start, head: head, tail: tail))
+            guard !head.isEmpty else { return .empty }
+            let generation = reader.shared.generation
+            return .content(
+                ContentSample(kind: reader.kind, start: start, head: head, tail: tail, generation: generation)
+            )
         } catch {
             return error.isTruncation ? .incomplete(error) : .failed(error)
         }

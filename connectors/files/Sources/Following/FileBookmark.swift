@@ -18,6 +18,9 @@ struct FileRecord: Hashable, Sendable {
     /// The path at which the content was last seen.
     var location: String
     var inode: UInt64
+
+    /// The generation of the inode, or 0 if it is unknown.
+    var generation: UInt64 = 0
     var stamp = FileStamp(size: 0, modified: 0)
     var kind = ContentKind.plain
 
@@ -102,7 +105,9 @@ struct FileBookmark: Hashable, Sendable {
 
     private static let version: UInt64 = 2
     private static let numberCount = 17
-    private static let fieldCount = 20
+
+    /// The last field, the generation of the inode, is optional.
+    private static let fieldCounts = 20...21
 
     /// Offsets beyond this are rejected, so that adding a length cannot overflow.
     private static let offsetLimit: UInt64 = 1 << 62
@@ -123,7 +128,7 @@ struct FileBookmark: Hashable, Sendable {
         let texts = [
             record.home == record.path ? "" : Self.hexadecimal(record.home),
             record.location == record.home ? "" : Self.hexadecimal(record.location),
-            record.baseline.map(Self.text) ?? "",
+            record.baseline.map(Self.text) ?? "", String(record.generation, radix: 16),
         ]
         return record.path + "#" + (numbers.map { String($0, radix: 16) } + texts).joined(separator: ".")
     }
@@ -161,7 +166,8 @@ extension FileBookmark {
             self.record.isActive = true
             self.record.length = head.end
         } else {
-            guard fields.count == Self.fieldCount, self.read(numbers), self.read(Array(fields[Self.numberCount...]))
+            guard Self.fieldCounts.contains(fields.count), self.read(numbers),
+                self.read(Array(fields[Self.numberCount...]))
             else { return nil }
         }
         guard self.position != split.position else { return }
@@ -192,6 +198,8 @@ extension FileBookmark {
         guard let home = Self.path(hexadecimal: texts[0]), let location = Self.path(hexadecimal: texts[1]) else {
             return false
         }
+        guard let generation = UInt64(texts.dropFirst(3).first ?? "0", radix: 16) else { return false }
+        self.record.generation = generation
         if !home.isEmpty { self.record.home = home }
         self.record.location = location.isEmpty ? self.record.home : location
         guard !texts[2].isEmpty else { return true }

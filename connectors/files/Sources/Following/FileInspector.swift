@@ -68,6 +68,9 @@ struct ContentSample {
     /// It is nil unless the file is plain, because it would take a full read.
     let tail: ByteDigest?
 
+    /// The generation of the inode, or 0 if it is unknown.
+    var generation: UInt64 = 0
+
     var headDigest: ByteDigest { ByteDigest(of: self.head, at: self.start) }
 }
 

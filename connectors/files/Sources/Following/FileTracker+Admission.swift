@@ -251,6 +251,7 @@ extension FileTracker {
         )
         record.serial = UInt32(truncatingIfNeeded: scan.wallTime / 1_000 &+ Int64(self.files.count))
         (record.stamp, record.kind, record.anchor) = (file.stamp, sample.kind, sample.tail)
+        record.generation = sample.generation
         record.length = sample.tail?.end ?? record.head.end
         record.isActive = candidate.isMatched && sample.kind != .compressed && !name.hasSuffix
         record.isSkipped = self.configuration.startsAtEnd && self.isFirstRun && sample.kind == .compressed

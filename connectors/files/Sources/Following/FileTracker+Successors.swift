@@ -70,7 +70,7 @@ extension FileTracker {
         let isWholeBanner = record.length < Self.distinctiveLength && sample.headDigest.end == record.length
         // A replacement at the same path precedes a rotated file, which may be an unfinished copy of that replacement.
         let evidence = [
-            file.id.inode == record.inode, isRotated && isWholeBanner,
+            record.isSameInode(as: file, sample), isRotated && isWholeBanner,
             file.path == record.location || file.path == record.path && isAtHome, isRotated,
             candidate.isMatched, name.hasPrefix(PathParts(record.home).stem),
         ]
@@ -82,7 +82,7 @@ extension FileTracker {
 
     /// Whether a file is too old to have been made from a tracked file.
     private func predates(_ file: DiskFile, _ sample: ContentSample, _ index: Int) -> Bool {
-        guard file.id.inode != self.files[index].record.inode else { return false }
+        guard !self.files[index].record.isSameInode(as: file, sample) else { return false }
         return file.stamp.modified < self.earliestCopyTime(of: index)
             || sample.headDigest != self.files[index].record.head && self.isInBaseline(sample)
     }
@@ -107,7 +107,7 @@ extension FileTracker {
         let (file, record) = (candidate.file, self.files[index].record)
         guard !self.claimed.contains(file.id), case .content(let sample) = disk.inspect(file) else { return false }
         let isRotated = record.isOrigin(of: RotatedName(PathParts(file.path).name))
-        let isSameFile = file.id.inode == record.inode && sample.kind == record.kind
+        let isSameFile = record.isSameInode(as: file, sample) && sample.kind == record.kind
         let match = record.match(file, on: disk)
         if match == .full {
             guard isSameFile || self.isConvincing(record, in: file, isRotated: isRotated, disk) else { return false }

@@ -202,6 +202,9 @@ struct FileTracker: Sendable {
             case .content(let sample) = disk.inspect(file)
         else { return }
         let record = self.files[index].record
+        guard record.isSameInode(as: file, sample) || file.stamp == record.stamp && file.path == record.location else {
+            return
+        }
         // The anchor of an unchanged compressed file is not worth a full decompression.
         let match = record.match(file, on: disk, holeEnd: sample.start, checksAnchor: file.stamp != record.stamp)
         guard match == .full else { return }
@@ -221,6 +224,7 @@ struct FileTracker: Sendable {
             // The sample is taken before the verification, so that a truncation between the two can't go unnoticed.
             switch disk.inspect(file) {
             case .content(let sample):
+                guard self.files[index].record.isSameInode(as: file, sample) else { return self.lose(index, scan) }
                 switch self.files[index].record.match(file, on: disk, holeEnd: sample.start) {
                 case .full:
                     // The attribute cache of a network file system can report an earlier size.
@@ -284,7 +288,7 @@ struct FileTracker: Sendable {
         _ disk: some FileInspector
     ) {
         let (file, old) = (candidate.file, self.files[index])
-        let isSameFile = file.id.inode == old.record.inode
+        let isSameFile = old.record.isSameInode(as: file, sample)
         if old.isReadable, let id = old.file?.id { self.claimed.remove(id) }
         self.claimed.insert(file.id)
         self.untracked[file.id] = nil
@@ -293,6 +297,7 @@ struct FileTracker: Sendable {
         var new = old
         (new.state, new.changedAt, new.isAbandoned) = (.present, scan.now, false)
         (new.record.inode, new.record.stamp, new.record.kind) = (file.id.inode, file.stamp, sample.kind)
+        new.record.generation = sample.generation
         new.readableLength = sample.tail?.end ?? 0
         let hasGrown = isSameFile && new.readableLength > old.record.length
         if hasGrown, old.record.isCopy, !candidate.isMatched,

@@ -98,6 +98,12 @@ extension FileRecord {
         return anchor.length == 0 || anchor.matches(bytes) ? .full : .different
     }
 
+    /// Whether a file has the inode that last held the content, and that inode has not been reused since.
+    func isSameInode(as file: DiskFile, _ sample: ContentSample) -> Bool {
+        file.id.inode == self.inode
+            && (sample.generation == self.generation || sample.generation == 0 || self.generation == 0)
+    }
+
     /// Whether a rotation or a compression of this file could have produced a name.
     func isOrigin(of name: RotatedName) -> Bool {
         let current = PathParts(self.location).name

@@ -33,6 +33,9 @@ const char *weir_errno_name(int code);
 /* Opens a file without a name on the disk of `directory`; the descriptor, or -1 with errno set. */
 int weir_open_unnamed(const char *directory);
 
+/* Returns a number that distinguishes files that have had the same inode number, or 0 if the file system has none. */
+unsigned long long weir_inode_generation(int descriptor);
+
 /* Gives the space of a range of a file back to the disk; 0, or -1 with errno set. */
 int weir_punch_hole(int descriptor, long long offset, long long length);
 
