@@ -138,15 +138,18 @@ package struct EventualCalls: ~Copyable {
         guard amount.has(.integer) else {
             throw .typeMismatch(operation: builtin.name, expected: TypeName.integer, found: amount.typeName)
         }
+        let change = builtin == .incrementCounter ? Int128(amount.integer) : -Int128(amount.integer)
+        if self.deferred == nil, !self.isTentative, let change = Int64(exactly: change) {
+            self.buffer.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
+            let hasKey = handle.kind != .map || (try? ValueCodec.encodeKey(arguments[1], into: &self.buffer)) != nil
+            if hasKey, handle.store.addIfBuffered(change, to: self.buffer.bytes, in: handle.collection) { return }
+        }
         if handle.kind == .map {
             try self.setKey(arguments[1], for: builtin)
         } else {
             self.key.removeAll(keepingCapacity: true)
         }
-        try self.write(
-            .increment(builtin == .incrementCounter ? Int128(amount.integer) : -Int128(amount.integer)),
-            handle
-        )
+        try self.write(.increment(change), handle)
     }
 
     private mutating func put(

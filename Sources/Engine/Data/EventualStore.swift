@@ -124,6 +124,11 @@ package protocol EventualStore: AnyObject, Sendable {
 
     func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code)
 
+    /// Increments a key without an allocation, if it was incremented recently.
+    ///
+    /// - Returns: False in all other cases, which need ``write(_:to:in:)``.
+    func addIfBuffered(_ amount: Int64, to key: Bytes, in collection: Int) -> Bool
+
     /// Throws the error that a write would throw because the disk or the node is full.
     func checkWritable(_ change: EventualChange) throws(EvaluationError.Code)
 
@@ -141,6 +146,8 @@ package protocol EventualStore: AnyObject, Sendable {
 }
 
 extension EventualStore {
+    package func addIfBuffered(_ amount: Int64, to key: Bytes, in collection: Int) -> Bool { false }
+
     package func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool { false }
 }
 

@@ -204,14 +204,21 @@ package struct EventualReplica: Sendable {
     ) throws(EvaluationError.Code) -> Bool {
         let key = HashedKey(key)
         if case .increment(let amount) = change, self.requests.isEmpty || isChecked,
-            let position = self.collections[collection].position(of: key.bucket),
-            self.collections[collection].shards[position].incrementInPlace(key, by: amount, writer: self.writer)
+            self.incrementInPlace(key, by: amount, in: collection)
         {
-            self.report(key, in: collection, at: position)
             return true
         }
         guard self.isOwner(self.node, of: key.bucket, in: collection) else { return false }
         try self.apply(change, to: key, in: collection, isChecked: isChecked, at: moment())
+        return true
+    }
+
+    /// Adds to this node's count of a key, or returns false if that count does not exist or has been published.
+    mutating func incrementInPlace(_ key: HashedKey, by amount: Int128, in collection: Int) -> Bool {
+        guard let position = self.collections[collection].position(of: key.bucket),
+            self.collections[collection].shards[position].incrementInPlace(key, by: amount, writer: self.writer)
+        else { return false }
+        self.report(key, in: collection, at: position)
         return true
     }
 

@@ -49,8 +49,10 @@ package final class LocalEventualStore: EventualStore {
     }
 
     struct State: ~Copyable {
-        var replica: EventualReplica { didSet { self.cache.removeAll() } }
-        var cache = ReadCache()
+        /// The replica without the buffered increments.
+        private var stored: EventualReplica
+        private var cache = ReadCache()
+        var increments = IncrementBuffer()
         var inputs: [EventualReplica.Input] = []
         var inputBytes = 0
         var lastRequest: UInt64
@@ -64,8 +66,45 @@ package final class LocalEventualStore: EventualStore {
         var failure: EvaluationError.Code?
         var isClosed = false
 
+        init(replica: EventualReplica, lastRequest: UInt64) {
+            self.stored = replica
+            self.lastRequest = lastRequest
+        }
+
+        /// The replica with all increments applied.
+        var replica: EventualReplica {
+            mutating _read {
+                self.increments.drain(into: &self.stored)
+                yield self.stored
+            }
+            _modify {
+                self.increments.drain(into: &self.stored)
+                self.cache.removeAll()
+                yield &self.stored
+            }
+        }
+
         mutating func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
-            self.cache.copyValue(of: key, in: collection, from: self.replica, to: &buffer)
+            self.increments.drain(into: &self.stored)
+            return self.cache.copyValue(of: key, in: collection, from: self.stored, to: &buffer)
+        }
+
+        /// Applies a write if this node stores its key, and reports whether the replica had unpublished writes before.
+        mutating func write(
+            _ change: EventualChange,
+            to key: [UInt8],
+            in collection: Int,
+            at moment: () -> EventualReplica.Moment
+        ) throws(EvaluationError.Code) -> (isApplied: Bool, wasDirty: Bool) {
+            let wasDirty = self.stored.isDirty
+            guard case .increment = change else {
+                return (try self.replica.write(change, to: key, in: collection, at: moment), wasDirty)
+            }
+            // Increments commute, so the buffered ones can wait.
+            self.cache.removeAll()
+            guard try self.stored.write(change, to: key, in: collection, at: moment) else { return (false, wasDirty) }
+            self.increments.insert(key, in: collection, of: self.stored)
+            return (true, wasDirty)
         }
 
         mutating func submit(_ operation: EventualReplica.Operation, in collection: Int) -> UInt64 {
@@ -173,11 +212,14 @@ package final class LocalEventualStore: EventualStore {
         self.state.withLock { $0.copyValue(of: key, in: collection, to: &buffer) }
     }
 
+    package func addIfBuffered(_ amount: Int64, to key: Bytes, in collection: Int) -> Bool {
+        self.state.withLock { $0.failure == nil && $0.increments.add(amount, to: key, in: collection) }
+    }
+
     package func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code) {
         let (isApplied, wasDirty) = try self.state.withLock { state throws(EvaluationError.Code) in
             if let failure = state.failure { throw failure }
-            let wasDirty = state.replica.isDirty
-            return (try state.replica.write(change, to: key, in: collection) { self.moment }, wasDirty)
+            return try state.write(change, to: key, in: collection) { self.moment }
         }
         if !isApplied {
             _ = try self.request(.write(key, change, isChecked: true), in: collection)

@@ -1,0 +1,82 @@
+package import Engine
+
+/// A flat table that sums the increments of each key until the replica is next used.
+///
+/// A key is added after an increment that the replica has validated and applied. Further increments of it only add to
+/// the same unpublished count, so they cannot fail, and applying their sum later has the same result.
+///
+/// SAFETY: It owns its buffer and lets no pointer escape.
+package struct IncrementBuffer: ~Copyable, @unchecked Sendable {
+    private struct Entry {
+        let collection: Int
+        let hash: UInt64
+        let slot: Int
+        let keyRange: Range<Int>
+        var sum: Int64 = 0
+    }
+
+    /// A full buffer takes no further keys until it is drained.
+    static let entryLimit: Int = 4_096
+    private static let slotCount: Int = 2 * entryLimit
+    private static let vacant: UInt16 = .max
+
+    /// The index of an entry for each slot of the hash table.
+    private var slots: [UInt16] = []
+    private var entries: [Entry] = []
+    private var keys = ByteBuffer()
+
+    package init() {}
+
+    /// Adds to the sum of a key, or returns false if the increment must be applied to the replica.
+    @inline(__always)
+    package mutating func add(_ amount: Int64, to key: Bytes, in collection: Int) -> Bool {
+        guard !self.entries.isEmpty else { return false }
+        let index = self.slots[self.slot(of: key, hash: ValueCodec.hash(key), in: collection)]
+        guard index != Self.vacant else { return false }
+        let (sum, overflows) = self.entries[Int(index)].sum.addingReportingOverflow(amount)
+        guard !overflows else { return false }
+        self.entries[Int(index)].sum = sum
+        return true
+    }
+
+    /// Starts summing the increments of a key that was just incremented, unless a watcher must see each of them.
+    package mutating func insert(_ bytes: [UInt8], in collection: Int, of replica: borrowing EventualReplica) {
+        guard self.entries.count < Self.entryLimit, replica.collections[collection].feed == nil else { return }
+        if self.slots.isEmpty { self.slots = Array(repeating: Self.vacant, count: Self.slotCount) }
+        let start = self.keys.count
+        for byte in bytes { self.keys.append(byte) }
+        let key = self.keys.slice(start, self.keys.count)
+        let hash = ValueCodec.hash(key)
+        let slot = self.slot(of: key, hash: hash, in: collection)
+        guard self.slots[slot] == Self.vacant else { return self.keys.truncate(to: start) }
+        self.slots[slot] = UInt16(self.entries.count)
+        self.entries.append(Entry(collection: collection, hash: hash, slot: slot, keyRange: start..<self.keys.count))
+    }
+
+    /// Applies the sums and removes all keys; the caller must do this before any use of the replica but an increment.
+    package mutating func drain(into replica: inout EventualReplica) {
+        guard !self.entries.isEmpty else { return }
+        for entry in self.entries {
+            self.slots[entry.slot] = Self.vacant
+            guard entry.sum != 0 else { continue }
+            let key = HashedKey(self.keys.slice(entry.keyRange.lowerBound, entry.keyRange.upperBound).array)
+            let isApplied = replica.incrementInPlace(key, by: Int128(entry.sum), in: entry.collection)
+            precondition(isApplied, "a buffered key has an unpublished count")
+        }
+        self.entries.removeAll(keepingCapacity: true)
+        self.keys.removeAll()
+    }
+
+    /// Returns the slot that has the key, or the vacant one in which it belongs.
+    @inline(__always)
+    private func slot(of key: Bytes, hash: UInt64, in collection: Int) -> Int {
+        var slot = (Int(truncatingIfNeeded: hash) &+ collection) & (Self.slotCount - 1)
+        while self.slots[slot] != Self.vacant {
+            let entry = self.entries[Int(self.slots[slot])]
+            let stored = self.keys.slice(entry.keyRange.lowerBound, entry.keyRange.upperBound)
+            if entry.hash == hash, entry.collection == collection, Bytes.areEqual(stored, key) { break }
+            slot = (slot + 1) & (Self.slotCount - 1)
+        }
+        return slot
+    }
+}
