@@ -234,6 +234,10 @@ class Why(WithEvents):
         self.assertIn("the filter in line 3 dropped all 50 records", text)
         self.assertIn("no record has the field prodcut (line 3); the first record has product, ts", text)
 
+    def test_it_names_a_missing_field_at_the_start_of_a_path(self):
+        text = self.why(f"(filter (lambda (sale) (get-in sale [:prodcut :id]))) {self.WINDOW}")
+        self.assertIn("no record has the field prodcut (line 2)", text)
+
     def test_it_names_other_operators_that_drop_everything(self):
         for number, (clauses, expected) in enumerate([
             ("(filter :ts) (flat-map (lambda (sale) []))", "the flat-map in line 2 dropped all 50 records"),

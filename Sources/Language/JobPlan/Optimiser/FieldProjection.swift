@@ -60,6 +60,14 @@ extension WholeMap {
         _ = finder.rewritten(self.closure.lambda.body)
         return finder.fields
     }
+
+    /// The fields that the map reads without a default, including the first field of each `get-in` path.
+    var expectedFields: [ProjectedField] {
+        var finder = FieldFinder(self)
+        finder.includesPaths = true
+        _ = finder.rewritten(self.closure.lambda.body)
+        return finder.fields.filter { !$0.isOptional }
+    }
 }
 
 /// Replaces reads of fields by parameters.
@@ -70,13 +78,17 @@ private struct FieldFinder {
     private(set) var parameters: [Variable] = []
     private(set) var wholeUse: SourceRange?
 
+    /// Whether `get-in` is treated as a read of its first field, in which case the rewritten expression is unusable.
+    var includesPaths: Bool = false
+
     init(_ map: WholeMap) {
         self.record = map.record
         self.nextID = map.closure.lambda.largestVariableID + 1
     }
 
     mutating func rewritten(_ expression: Expression) -> Expression {
-        if let read = FieldRead(expression, of: self.record) {
+        let path = self.includesPaths ? FieldRead(path: expression, of: self.record) : nil
+        if let read = path ?? FieldRead(expression, of: self.record) {
             return Expression(.variable(self.parameter(for: read, at: expression.range)), range: expression.range)
         }
         if case .variable(self.record) = expression.kind {
@@ -126,6 +138,19 @@ private struct FieldRead {
         default:
             return nil
         }
+    }
+
+    /// Recognises `(get-in record [FIELD …])`.
+    init?(path expression: Expression, of record: Variable) {
+        guard case .builtin(.getIn, let arguments) = expression.kind else { return nil }
+        let field: Expression? =
+            switch arguments[1].kind {
+            case .constant(.list(let path)): path.first.map { Expression(.constant($0), range: arguments[1].range) }
+            case .list(let path): path.first
+            default: nil
+            }
+        guard let field else { return nil }
+        self.init(record, arguments[0], field: field, absent: arguments.dropFirst(2).first)
     }
 
     private init?(_ record: Variable, _ map: Expression, field: Expression, absent: Expression?) {

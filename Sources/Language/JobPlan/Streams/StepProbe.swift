@@ -46,7 +46,7 @@ package struct StepProbe: Sendable {
     package let trace: Closure?
 
     init(_ map: WholeMap, trace: StepTrace?, parameters: [String: String]?) {
-        self.fields = Array(map.namedFields.filter { !$0.isOptional }.prefix(Self.fieldLimit))
+        self.fields = Array(map.expectedFields.prefix(Self.fieldLimit))
         self.steps = trace?.steps ?? [Step(name: ":map", range: map.closure.lambda.range, drops: true)]
         guard let function = trace?.function, self.steps.count(where: \.drops) > 1,
             !function.uses({ !$0.effects.isDisjoint(with: [.writes, .emits]) }, [])
