@@ -46,9 +46,9 @@ class Formats(unittest.TestCase):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(content if isinstance(content, bytes) else content.encode())
 
-    def weir(self, program, *options, piped=""):
+    def weir(self, program, *options, piped="", command="run"):
         self.write("job.fl", program)
-        done = subprocess.run([harness.WEIR, "run", "job.fl", *options], cwd=self.directory, input=piped.encode(),
+        done = subprocess.run([harness.WEIR, command, "job.fl", *options], cwd=self.directory, input=piped.encode(),
                               capture_output=True, timeout=60)
         done.output, done.said = done.stdout.decode(), done.stderr.decode()
         done.lines = sorted(done.output.split("\n")[:-1])
@@ -284,6 +284,14 @@ class Advice(Formats):
         content = "k;v\na;1.000\na;3,5\na;2,5\na;k.A.\n"
         self.follow(content, INFER, self.TYPES + " :decimal \",\" and :on-error 'skip", ["a\t1006.0"], rest=SUM)
 
+    def test_odd_cells_in_two_columns(self):
+        content = "k,v,w\na,1,2\na,3,4\na,x,5\na,6,y\n"
+        self.follow(content, INFER, self.TYPES + " and :on-error 'skip", ["a\t14"], "(get row :k) (* (get row :v) (get row :w))", SUM)
+
+    def test_an_ambiguous_number_between_both_decimal_separators(self):
+        content = "k;v;w\n1,5;1.250;2.5\n"
+        self.follow(content, INFER, r':decimal "."', ["1.25\t2.5"], "(get row :v) (get row :w)")
+
     def test_an_odd_cell_without_a_header(self):
         self.follow("a,1\na,2\na,x\n", ":types 'infer", self.TYPES + " and :on-error 'skip", ["a\t3"], "(first row) (last row)", SUM)
 
@@ -320,6 +328,13 @@ class Advice(Formats):
     def test_a_later_ambiguous_number_in_a_pipe(self):
         content = f"k,v\n{FILLER}a,1.250\n".replace(",", ";")
         self.follow(content, INFER, ':decimal ","', ["a\t41250"], rest=SUM, is_piped=True)
+
+    def test_inferred_types_of_a_followed_file(self):
+        text = "(define-stream-processor copy :source (distributed-files \"in.csv\" :format 'csv :follow true %s) :sink (stdout))"
+        refused = self.weir(text % INFER, command="check")
+        self.assertEqual(refused.returncode, 2, refused.said)
+        advice = re.findall(self.TYPES, refused.said)[-1]
+        self.assertEqual(self.weir(text % f":header true {advice}", command="check").returncode, 0)
 
     def test_two_possible_separators(self):
         self.follow("Kiel;4712;7,25\nKiel;4714;9,99\n", "", ':separator ";"', ["Kiel\t2"], "(first row) 1", SUM)

@@ -100,7 +100,7 @@ extension JobOptionReader {
         return .text
     }
 
-    private mutating func refuse(_ option: String, of call: ConnectorCall, _ problem: String, help: String) {
+    mutating func refuse(_ option: String, of call: ConnectorCall, _ problem: String, help: String) {
         self.problems.append(
             Diagnostic(.error, "option-value", ":\(option) \(problem)", help: help, at: call.range)
         )

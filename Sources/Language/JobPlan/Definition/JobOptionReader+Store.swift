@@ -29,7 +29,15 @@ extension JobOptionReader {
     ///
     /// The store delivers values, which are planned like the records of JSON.
     mutating func sourceFormat(of source: ConnectorCall, fallback: Constant?) -> RecordFormat {
-        source.isStoreSource ? .json : self.format(of: source, fallback: fallback, standard: .json)
+        guard !source.isStoreSource else { return .json }
+        let format = self.format(of: source, fallback: fallback, standard: .json)
+        let isUnbounded = source.name.hasPrefix("kafka-") || source.option("follow") == .boolean(true)
+        if isUnbounded, case .csv(let dialect) = format, dialect.types == .inferred {
+            let example = dialect.hasHeader ? ":price" : ":column2"
+            let reason = "cannot be inferred from a topic or a followed file, because its records arrive one by one"
+            self.refuse("types", of: source, reason, help: "name the types, as in :types {\(example) 'float}")
+        }
+        return format
     }
 }
 

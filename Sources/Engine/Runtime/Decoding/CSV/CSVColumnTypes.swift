@@ -114,22 +114,29 @@ struct CSVColumnTypes {
                     + "write :decimal \",\" if it does, or :decimal \".\" if it is the decimal separator"
                 warnings.report(text, about: "decimal \(name)")
             } else if self.isInferred, let doubt = column.doubt {
-                let text = "the column '\(name)' is read as text, because \(self.text(of: doubt, column: index))"
+                let text =
+                    "the column '\(name)' is read as text, because \(self.text(of: doubt, column: index, schema))"
                 warnings.report(text, about: "type \(name)")
             }
         }
     }
 
-    private func text(of doubt: TableSchema.Doubt, column: Int) -> String {
+    private func text(of doubt: TableSchema.Doubt, column: Int, _ schema: TableSchema) -> String {
         let asText = self.suggestion(column, as: .string)
         switch doubt {
         case .unknownSeparator(let cell):
-            return "\(cell) is a number only if the decimal separator is known; write :decimal \".\" or :decimal \",\""
+            let advice = self.decimalAdvice ?? "other columns use both separators, so write \(asText) to read text"
+            return "\(cell) is a number only if the decimal separator is known; \(advice)"
         case .bothSeparators(let point, let comma):
             return "it has both \(point) and \(comma); write its numbers in one way, or write \(asText) to read text"
         case .outliers(let first, let loss, let count, let total, let type):
             let share = "this concerns \(count) of its \(total) cells"
-            let asNumbers = self.suggestion(column, as: type)
+            // Named types end all warnings, so the advice covers the other columns that have the same problem.
+            let asNumbers = self.suggestion(
+                column,
+                as: type,
+                others: loss == .nothing ? Self.mostlyNumeric(schema) : [:]
+            )
             switch loss {
             case .nothing:
                 return "\(first) is not a number; \(share); write \(asNumbers) and :on-error 'skip to read numbers and "
@@ -144,16 +151,33 @@ struct CSVColumnTypes {
         }
     }
 
+    /// The `:decimal` options that keep the other columns numeric, or nil if there is none.
+    private var decimalAdvice: String? {
+        let floats = self.names.indices.filter { self.types[$0] == .float && self.isWanted(self.names[$0]) }
+        let used = Set(floats.map { self.styles[$0] })
+        let marks = (used.contains(.comma) ? [] : ["."]) + (used.contains(.point) ? [] : [","])
+        return marks.isEmpty ? nil : "write " + marks.map { ":decimal \"\($0)\"" }.joined(separator: " or ")
+    }
+
+    /// The numeric types of the columns that are text only because a few of their cells are not numbers.
+    private static func mostlyNumeric(_ schema: TableSchema) -> [String: CSVCellType] {
+        schema.columns.compactMapValues { column in
+            if case .outliers(_, .nothing, _, _, let type) = column.doubt { type } else { nil }
+        }
+    }
+
     private func isWanted(_ name: String) -> Bool {
         self.wanted?.contains { CSVHeader.trimmed($0.name) == name } ?? true
     }
 
-    /// The option that changes the type of one column and keeps the types of the others.
-    private func suggestion(_ column: Int, as type: CSVCellType) -> String {
+    /// The option that changes the type of one column and keeps the types of the others, except for those in `changed`.
+    private func suggestion(_ column: Int, as type: CSVCellType, others changed: [String: CSVCellType] = [:]) -> String
+    {
+        let types = zip(self.names, self.types).map { changed[$0] ?? $1 }
         let others = self.names.indices.lazy.filter { index in
-            index != column && self.types[index] != .string && self.isWanted(self.names[index])
+            index != column && types[index] != .string && self.isWanted(self.names[index])
         }
-        let entries = [(column, type)] + others.prefix(Self.suggestionLimit).map { ($0, self.types[$0]) }
+        let entries = [(column, type)] + others.prefix(Self.suggestionLimit).map { ($0, types[$0]) }
         let text = entries.map { "\(CSVHeader.literal(self.names[$0.0])) '\($0.1.rawValue)" }.joined(separator: " ")
         // Named types guess the decimal separator for each file by itself.
         let styles = Set(entries.filter { $0.1 != .string }.map { self.styles[$0.0] })
