@@ -189,7 +189,7 @@ struct TopicDirectory: ~Copyable {
             tryCount += 1
             self.tellOfTries(tryCount, failure)
             self.client.serve(milliseconds: Self.retryMilliseconds)
-            tryMilliseconds = tryMilliseconds.multipliedReportingOverflow(by: 2).partialValue
+            tryMilliseconds = 2 * min(tryMilliseconds, .max / 2)
         }
     }
 
