@@ -3,9 +3,9 @@ internal import CoreTypes
 package import FluentSyntax
 package import JobPlan
 
-/// A job graph whose lambdas are compiled: makes the stages that subtasks run.
+/// A job graph with compiled lambdas, which creates the stages that subtasks run.
 ///
-/// Isolation: immutable; any thread may make stages.
+/// Isolation: immutable; any thread may create stages.
 package final class CompiledJob: Sendable {
     package let graph: JobGraph
     private let program: CompiledProgram
@@ -22,25 +22,30 @@ package final class CompiledJob: Sendable {
     private let source: SourceFile?
     private let recordUse: RecordUse
 
-    /// The longest line, in bytes; one that is longer is an error.
+    /// The maximum length of a line, in bytes.
+    ///
+    /// A longer line is an error.
     package static let lineBytesLimit = 16 << 20
 
-    /// Whether the map runs as kernels; otherwise the machine runs all of it.
+    /// Whether the map runs as kernels.
+    ///
+    /// If not, it runs entirely on the machine.
     package var hasKernels: Bool { self.kernel != nil }
 
-    /// Whether the map makes the same of the same records each time.
+    /// Whether the map always produces the same output from the same records.
     package var isRepeatable: Bool { self.program.isRepeatable }
 
     package var warnings: DataWarnings? { self.limits.warnings }
 
-    /// The tables that its functions look up, in the order of their numbers.
+    /// The lookup tables that the job's functions use, ordered by table number.
     package var tables: [ConnectorCall] { self.program.tables }
 
-    /// Bytes of the batches that cross the exchange.
+    /// The size in bytes of the batches that cross the exchange.
     package static var batchBytes: Int { MapOutput.batchBytes }
 
-    /// Compiles the lambdas of a graph; `source` is the program that they come from, so that dead letters can say where
-    /// one failed.
+    /// Compiles the lambdas of a graph.
+    ///
+    /// `source` is the program that contains them, so that dead letters can report where a lambda failed.
     package init(_ graph: JobGraph, limits: MachineLimits, source: SourceFile? = nil) throws(CompilationError) {
         let parts = GraphParts(graph)
         self.source = source
@@ -77,11 +82,11 @@ package final class CompiledJob: Sendable {
         self.program = compiler.finish()
     }
 
-    /// The kernels that run the map, if they can without changing what people see.
+    /// Returns the kernel plan for the map, or nil if kernels could change the visible result.
     ///
-    /// A record that the machine must run has emitted pairs before, perhaps, which a policy that leaves records out
-    /// would have to take back; and it comes behind the others of its batch, as the pairs of a second `emit` come behind
-    /// those of the first, which shows where pairs are written as they come.
+    /// A record that falls back to the machine may already have emitted pairs, which a policy that skips records would
+    /// have to retract. Such a record is also processed after the rest of its batch, and the pairs of a second `emit`
+    /// follow all pairs of the first. This reordering is visible if pairs are written without a shuffle.
     private static func kernelPlan(_ parts: GraphParts, policy: ErrorPolicy) -> KernelPlan? {
         guard let plan = KernelPlan(parts.map, decode: parts.decode) else { return nil }
         let isWritten = parts.exchange == nil
@@ -106,7 +111,9 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// Nil where partial states are shipped instead of values.
+    /// Compiles a combiner.
+    ///
+    /// Returns nil if partial states are shipped instead of values.
     private static func compile(
         _ combine: CombineFunction,
         with compiler: inout ProgramCompiler
@@ -135,7 +142,7 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// How the source must cut what it delivers.
+    /// The framing with which the source must deliver data.
     package var framing: Framing {
         switch self.decode.format {
         case .text, .json: .lines(lengthLimit: Self.lineBytesLimit)
@@ -144,16 +151,18 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// How the source must cut what it lists: tables of CSV are cut as lines are, and ``TableParts`` finds their records.
+    /// The framing with which the source must list splits.
+    ///
+    /// CSV files are split like lines, and ``TableParts`` finds the record boundaries.
     package var listingFraming: Framing {
         guard case .csv = self.decode.format else { return self.framing }
         return .lines(lengthLimit: Self.lineBytesLimit)
     }
 
-    /// What finds the records of the parts of tables; nil where none are read.
+    /// The finder of record boundaries in parts of CSV files, or nil if the job reads no CSV.
     package var tableParts: TableParts? { TableParts(self.decode) }
 
-    /// The source as the job reads it.
+    /// Wraps a source as the job's input format requires.
     package func recordSource(_ source: any Source) -> any Source {
         guard case .json = self.decode.format else { return source }
         return JSONDocumentSource(source, use: self.recordUse)
@@ -166,7 +175,9 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// A stage that reads splits: with `sink` where there is no shuffle, and `deadLetters` where the policy has them.
+    /// Creates a stage that reads splits.
+    ///
+    /// It writes to `sink` if the job has no shuffle, and to `deadLetters` if the error policy requires it.
     package func makeMapStage(
         subtask: Int,
         attempt: Int,
@@ -199,7 +210,9 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// The writer of records that are left out; where there can be none, that of the output is given up.
+    /// Creates the writer for skipped records.
+    ///
+    /// If that fails, the output writer of `route` is discarded.
     private func rejectedWriter(
         subtask: Int,
         attempt: Int,
@@ -214,7 +227,9 @@ package final class CompiledJob: Sendable {
         }
     }
 
-    /// Bytes of a batch: a table that must stay small isn't sent more than it may take at once.
+    /// The size of a batch in bytes.
+    ///
+    /// It is capped at the table limit, so that a single batch cannot overflow a small table.
     private var batchBytes: Int {
         Int(min(Int64(MapOutput.batchBytes), self.graph.memory.tableLimitBytes ?? .max))
     }
@@ -233,7 +248,9 @@ package final class CompiledJob: Sendable {
         return .aggregate(columns, tableBytes: Int(self.graph.memory.combineTableBytes), routing)
     }
 
-    /// Less isn't worth a file.
+    /// The minimum memory for distinct values.
+    ///
+    /// A smaller amount is not worth spilling to a file.
     private static let distinctBytesMinimum = 4 << 20
 
     private func groupCombiner() -> GroupCombiner? {
@@ -241,7 +258,9 @@ package final class CompiledJob: Sendable {
         return GroupCombiner(step)
     }
 
-    /// A stage behind the shuffle, with `deadLetters` where the policy has them.
+    /// Creates the stage after the shuffle.
+    ///
+    /// It writes to `deadLetters` if the error policy requires it.
     package func makeReduceStage(
         subtask: Int,
         attempt: Int,
@@ -279,7 +298,7 @@ package final class CompiledJob: Sendable {
             machine: Machine(program: self.program, limits: self.limits, host: host),
             policy: self.policy,
             deadLetters: deadLetters.map { sink in
-                // Parts of a number below are the map's.
+                // Lower partition numbers belong to the map stage.
                 DeadLetterWriter(
                     sink: sink,
                     partition: self.graph.stages[0].parallelism + subtask,
@@ -294,7 +313,7 @@ package final class CompiledJob: Sendable {
     }
 }
 
-/// The steps of a graph by what they are.
+/// The steps of a graph, sorted by kind.
 private struct GraphParts {
     let decode: DecodeStep
     let map: MapFunction
@@ -326,14 +345,16 @@ private struct GraphParts {
         self.isSorted = output.isSorted
     }
 
-    /// Whether records are decoded field by field: an absent field's value must then be simple.
+    /// Whether records are decoded field by field.
+    ///
+    /// This requires the value of every absent field to be simple.
     var projects: Bool {
         guard let fields = self.map.fields else { return false }
         var arena = Arena(limitBytes: 16 << 20)
         return fields.allSatisfy { $0.absentValue.simpleValue(in: &arena) != nil }
     }
 
-    /// The columns in which the shuffle aggregates; nil where it ships values.
+    /// The columns that the shuffle aggregates, or nil if it ships values.
     var aggregateColumns: [IntegerColumn]? {
         guard case .partialStates(let calls) = self.exchange?.payload else { return nil }
         let isPlain = calls.allSatisfy { $0.input == nil && $0.kind != .countDistinct }
@@ -342,8 +363,9 @@ private struct GraphParts {
 }
 
 extension Closure {
-    /// The same but for its result, which is nil: a job's function is called for what it emits, and the list that its
-    /// loop would make needn't be.
+    /// A copy of the closure that returns nil.
+    ///
+    /// A job's function is called only for what it emits, so its loop need not build a list.
     var discardingResult: Closure {
         let range = self.lambda.body.range
         let nothing = Expression(.constant(.nil), range: range)
@@ -362,7 +384,7 @@ extension Closure {
 }
 
 extension AggregateReduce {
-    /// The only aggregate, where the reduce does nothing but emit it under its key.
+    /// The single aggregate, if the reduce does nothing except emit it under its key.
     fileprivate var passedThrough: AggregateCall? {
         let parameters = self.closure.lambda.parameters
         guard self.aggregates.count == 1,
@@ -373,10 +395,10 @@ extension AggregateReduce {
         return self.aggregates[0]
     }
 
-    /// The same reduce over a sequence of values: for aggregates whose states aren't shipped.
+    /// An equivalent reduce over a sequence of values, for aggregates whose states are not shipped.
     fileprivate var overValues: Closure {
         let lambda = self.closure.lambda
-        // Ids below zero are never those of a program's own variables.
+        // A program's own variables never have negative IDs.
         let values = Variable(id: -1_000, name: "values")
         let bindings = zip(lambda.parameters.dropFirst(), self.aggregates).map { parameter, call in
             var argument = Expression(.variable(values), range: call.range)

@@ -1,14 +1,16 @@
-/// What exact data may take.
+/// The size limits of the transactional store.
 package enum DataLimits {
-    /// Bytes of an encoded value: of an entry, an actor's state, a message.
+    /// The maximum size of an encoded value: an entry, an actor's state or a message.
     package static let valueBytes = 1 << 20
 
-    /// Bytes of an encoded key.
+    /// The maximum size of an encoded key.
     package static let keyBytes = 4 << 10
 
-    /// Entries that one transaction, or one message to an actor, may read, and as many that it may change.
+    /// The maximum number of entries that one transaction, or one message to an actor, may read.
+    ///
+    /// The same limit applies separately to writes.
     package static let entries = 1_000
 
-    /// Bytes of all that it writes.
+    /// The maximum total size of the values that one transaction writes.
     package static let writtenBytes = 8 << 20
 }

@@ -1,12 +1,12 @@
 package import FluentSyntax
 
-/// A place among exact data.
+/// A location in the transactional store.
 package enum DataPlace: Hashable, Sendable {
-    /// An entry of a map, by the canonical encoding of its key.
+    /// An entry of a map, identified by the canonical encoding of its key.
     case entry(map: String, key: [UInt8])
     case queue(String)
 
-    /// The queue of what was given out too often.
+    /// The queue of items that were delivered too many times.
     case failures(queue: String)
     case lock(String)
 
@@ -15,12 +15,12 @@ package enum DataPlace: Hashable, Sendable {
     }
 }
 
-/// What is in a place.
+/// The value and version stored at a location.
 package struct DataRow: Hashable, Sendable {
-    /// Bytes of ``ValueCodec``.
+    /// The value as encoded by ``ValueCodec``.
     package let value: [UInt8]
 
-    /// Another one after each change.
+    /// The version, which changes with every write.
     package let version: UInt64
 
     package init(value: [UInt8], version: UInt64) {
@@ -29,15 +29,15 @@ package struct DataRow: Hashable, Sendable {
     }
 }
 
-/// What lies in a queue.
+/// An item in a queue.
 package struct DataItem: Hashable, Sendable {
-    /// Grows from item to item, from 1.
+    /// The item's sequence number, which starts at 1 and increases.
     package let number: UInt64
 
-    /// Bytes of ``ValueCodec``.
+    /// The content as encoded by ``ValueCodec``.
     package let content: [UInt8]
 
-    /// How often it was given out.
+    /// The number of times that the item has been delivered.
     package let attempt: UInt16
 
     package init(number: UInt64, content: [UInt8], attempt: UInt16) {
@@ -47,19 +47,20 @@ package struct DataItem: Hashable, Sendable {
     }
 }
 
-/// Where functions read exact data: as they are, or were a moment ago.
+/// A view of the transactional store from which functions read.
 ///
-/// Whoever commits checks what was read.
+/// Reads may be slightly stale, so they are validated at commit.
 package protocol DataSource: Sendable {
-    /// The eventually consistent data of the same node; nil if there is none, as in a simulation.
+    /// The eventually consistent data of the same node, or nil if there is none, as in a simulation.
     var eventual: (any EventualStore)? { get }
 
     func row(at place: DataPlace) throws(EvaluationError.Code) -> DataRow?
 
-    /// The first item behind a number that nobody holds.
+    /// Returns the first item after `number` that is not leased.
     func firstItem(of queue: DataPlace, after number: UInt64) throws(EvaluationError.Code) -> DataItem?
 
-    /// False where others surely have an item that was given out with this attempt, or have done it.
+    /// Returns false if the item that was delivered with this attempt has definitely been leased or finished by another
+    /// consumer.
     func mayHold(
         _ number: UInt64,
         attempt: UInt16,

@@ -1,17 +1,17 @@
 package import FluentSyntax
 
-/// What builtins do to exact data.
+/// The builtins that operate on the transactional store.
 extension DataWork {
-    /// Does what a builtin does to a distributed map or queue.
+    /// Applies a builtin to a distributed map or queue.
     ///
     /// - Parameters:
     ///   - builtin: A builtin for which ``Builtin/isStoreOperation`` is true.
-    ///   - arguments: Those of the call, the first of them the map or queue.
-    ///   - reference: What that stands for.
-    ///   - range: The call.
-    ///   - arena: For the value.
-    /// - Returns: The value of the call.
-    /// - Throws: An argument is of the wrong type or too large, or the source can't be read.
+    ///   - arguments: The arguments of the call. The first is the map or queue.
+    ///   - reference: The collection to which the first argument refers.
+    ///   - range: The source range of the call.
+    ///   - arena: The arena in which the result is allocated.
+    /// - Returns: The result of the call.
+    /// - Throws: An error if an argument has the wrong type or is too large, or if the store cannot be read.
     package mutating func perform(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -114,7 +114,9 @@ extension DataWork {
         }
     }
 
-    /// Those that were there come before those that were added here.
+    /// Removes and returns the first item.
+    ///
+    /// Items that were already in the queue come before those that this work added.
     private mutating func takeFirst(of place: DataPlace) throws(EvaluationError.Code) -> [UInt8]? {
         let queue = self.changes.queues[place] ?? QueueChanges()
         if !queue.isEmpty {
@@ -141,12 +143,12 @@ extension DataWork {
     }
 }
 
-/// What `lease!` answers: a map with the value, and with what names it.
+/// The result of `lease!`, which is a map that holds the value and identifies the item.
 package struct LeasedItem {
     package let number: UInt64
     package let attempt: UInt16
 
-    /// Whoever has done it is told so where that must not count twice.
+    /// The error for finishing an item whose lease was lost, in cases where the work must not take effect twice.
     package static let lost = EvaluationError.Code.host(
         message: "done!: this item was given to somebody else, as its lease was over; lease it for a longer time"
     )
@@ -168,7 +170,7 @@ package struct LeasedItem {
         self.attempt = exactly
     }
 
-    /// The value of a program; nil where the arena is full.
+    /// Returns the item as a language value, or nil if the arena is full.
     package static func value(of item: DataItem, holding content: Value, in arena: inout Arena) -> Value? {
         guard let pairs = arena.makeElements(6) else { return nil }
         pairs[0] = Value(.keyword, lasting: "value")
@@ -182,10 +184,10 @@ package struct LeasedItem {
 }
 
 extension Value {
-    /// One of the options behind the arguments of a call.
+    /// Returns a named option from the options that follow the arguments of a call.
     package func option(_ name: String) -> Value? { self.has(.map) ? self.member(name) : nil }
 
-    /// A span of time: milliseconds, or a text like `"5 min"`.
+    /// Interprets the value as a duration: a number of milliseconds, or a string such as `"5 min"`.
     package func milliseconds(
         atLeast minimum: Int64,
         for builtin: Builtin,
@@ -202,7 +204,7 @@ extension Value {
 }
 
 extension Builtin {
-    /// Its first argument is something else than it needs.
+    /// Returns the error for a first argument of the wrong type.
     package func mismatch(found value: Value) -> EvaluationError.Code {
         .typeMismatch(operation: self.name, expected: self.dataForm?.noun ?? "exact data", found: value.typeName)
     }

@@ -1,49 +1,52 @@
 internal import FluentSyntax
 
-/// What functions have read of exact data, and changed, until all of it is committed: later ones see what earlier ones have
-/// changed.
+/// The uncommitted reads and writes that functions have made on the transactional store.
+///
+/// Later functions see the writes of earlier ones.
 ///
 /// ## Order of calls
-/// ``begin()``, then ``perform(_:_:on:at:in:)`` for what a function does, then ``keep()`` or ``undo()``; they nest. A function that
-/// failed has read what it has read: ``undo()`` keeps that.
+/// Call ``begin()``, then ``perform(_:_:on:at:in:)`` for each operation of a function, then ``keep()`` or ``undo()``.
+/// These calls nest. ``undo()`` discards the writes of a failed function but keeps its reads.
 package struct DataWork: Sendable {
-    /// What was read, and must still be so.
+    /// A read that must still be valid at commit.
     package enum Read: Hashable, Sendable {
-        /// 0: there was nothing.
+        /// The version of a row, or 0 if the row did not exist.
         case row(DataPlace, version: UInt64)
 
-        /// The first item behind a number; 0: there was none.
+        /// The first item after a number, or 0 if there was none.
         case item(DataPlace, after: UInt64, number: UInt64)
     }
 
     package enum Change: Hashable, Sendable {
-        /// `milliseconds`: How long it stays; nil: until it is removed.
+        /// Sets a value.
+        ///
+        /// `milliseconds` is its time to live, or nil if it does not expire.
         case set(DataPlace, [UInt8], milliseconds: Int64?)
 
-        /// It stays as long as the value before would have.
+        /// Replaces a value and keeps the expiry time of the previous one.
         case replace(DataPlace, [UInt8])
         case remove(DataPlace)
         case append(DataPlace, [UInt8])
 
-        /// An item leaves its queue, which was given out as often as `attempt` says.
+        /// Removes an item that has been delivered `attempt` times from its queue.
         case take(DataPlace, number: UInt64, attempt: UInt16)
 
-        /// The same for one that this program holds.
+        /// Removes an item that this program has leased from its queue.
         case finish(DataPlace, number: UInt64, attempt: UInt16)
     }
 
-    /// What is to be done to a queue.
+    /// The pending changes to one queue.
     struct QueueChanges {
         var taken: [Change] = []
 
-        /// The last item that was taken from its front, or 0.
+        /// The number of the last item taken from the front of the queue, or 0.
         var last: UInt64 = 0
         var isEmpty = false
         var added: [[UInt8]] = []
     }
 
     struct Changes {
-        /// In the order in which they were changed first.
+        /// The changed locations, in the order of their first change.
         var places: [DataPlace] = []
         var rows: [DataPlace: Change] = [:]
         var queues: [DataPlace: QueueChanges] = [:]
@@ -52,26 +55,28 @@ package struct DataWork: Sendable {
         var byteCount = 0
     }
 
-    /// How long the same work has been retried after conflicts.
+    /// The retry history of work that has conflicted.
     package struct Retry: Sendable {
-        /// Identifies the work across its attempts.
+        /// An identifier that is the same for all attempts of the work.
         package let owner: UInt64
         package let attempt: Int
         package let elapsedMilliseconds: Int64
     }
 
-    /// Nil for a first attempt.
+    /// The retry history, or nil for a first attempt.
     package internal(set) var retry: Retry?
 
     let source: any DataSource
     private var known: [DataPlace: DataRow?] = [:]
     var changes = Changes()
 
-    /// As they were when each function began that hasn't come to its end.
+    /// A stack of savepoints, with the changes as they were at the start of each unfinished function.
     private var earlier: [Changes] = []
     package private(set) var reads: Set<Read> = []
 
-    /// Before the outermost function that is at work: each has the limits for itself.
+    /// The totals at the start of the outermost running function.
+    ///
+    /// The limits apply to each such function separately.
     private var base = (readCount: 0, changeCount: 0, byteCount: 0)
 
     package init(reading source: any DataSource) { self.source = source }
@@ -84,7 +89,7 @@ package struct DataWork: Sendable {
     /// Whether the function that is running has opened a transaction of its own.
     var isInNestedTransaction: Bool { self.earlier.count > 1 }
 
-    /// Whether another function may find room enough in a transaction.
+    /// Whether the transaction has enough capacity left to include another function.
     package var hasRoom: Bool {
         self.reads.count < DataLimits.entries && self.changes.count < DataLimits.entries
             && self.changes.byteCount < DataLimits.writtenBytes
@@ -101,7 +106,7 @@ package struct DataWork: Sendable {
         if let changes = self.earlier.popLast() { self.changes = changes }
     }
 
-    /// All changes, in an order in which they can be made.
+    /// All changes, in an order in which they can be applied.
     package var operations: [Change] {
         self.changes.places.flatMap { place -> [Change] in
             if let row = self.changes.rows[place] { return [row] }
@@ -110,7 +115,8 @@ package struct DataWork: Sendable {
         }
     }
 
-    /// Whether one of the ``operations`` fails only where the program has lost an item.
+    /// Returns whether the element of ``operations`` at this index finishes an item, and so fails only if the lease was
+    /// lost.
     package func finishes(at place: Int) -> Bool {
         let operations = self.operations
         guard operations.indices.contains(place), case .finish = operations[place] else { return false }
@@ -119,7 +125,7 @@ package struct DataWork: Sendable {
 
     // MARK: Rows
 
-    /// What is in a place for whoever does this work.
+    /// Returns the value at a location, including the uncommitted writes of this work.
     mutating func value(at place: DataPlace) throws(EvaluationError.Code) -> [UInt8]? {
         switch self.changes.rows[place] {
         case .set(_, let value, _), .replace(_, let value): return value
@@ -133,7 +139,7 @@ package struct DataWork: Sendable {
         return row?.value
     }
 
-    /// The change that gives a place another value, and leaves its time alone.
+    /// Returns the change that sets a new value at a location without altering its expiry time.
     func replacement(at place: DataPlace, by value: [UInt8]) -> Change {
         switch self.changes.rows[place] {
         case .set(_, _, let milliseconds): .set(place, value, milliseconds: milliseconds)
@@ -157,7 +163,7 @@ package struct DataWork: Sendable {
         try self.count(byteCount)
     }
 
-    /// Counts one more change.
+    /// Accounts for one more change, and throws if that exceeds a limit.
     mutating func count(_ byteCount: Int) throws(EvaluationError.Code) {
         self.changes.count += 1
         self.changes.byteCount += byteCount

@@ -1,11 +1,13 @@
 package import FluentSyntax
 
-/// Evaluates the builtins of eventually consistent maps, counters and sets, for the top level and for actors.
+/// The evaluator for the builtins of eventually consistent maps, counters and sets, used by the top level and by
+/// actors.
 ///
-/// A counter is a collection with one key, and a set is a collection whose keys are its members. Reading or incrementing
-/// an existing key allocates nothing.
+/// A counter is a collection with one key, and a set is a collection whose keys are its members. Reading or
+/// incrementing an existing key does not allocate.
 package struct EventualCalls: ~Copyable {
-    /// The writes of a durable actor that wait for its commit, which its reads must see; nil if writes apply at once.
+    /// The writes of a durable actor that wait for its commit and that its reads must see, or nil if writes apply
+    /// immediately.
     var deferred: [EventualWrite]?
 
     /// Whether a call that would block or write must throw `cancelled`, because the clause may be run again.
@@ -21,7 +23,7 @@ package struct EventualCalls: ~Copyable {
         message: "weir sim does not simulate eventually consistent data"
     )
 
-    /// The error for a call that needs a linearizable map.
+    /// Returns the error for a call that needs a linearizable map.
     package static func needsStrong(_ operation: String) -> EvaluationError.Code {
         .invalidArgument(
             operation: operation,
@@ -30,7 +32,7 @@ package struct EventualCalls: ~Copyable {
         )
     }
 
-    /// Evaluates a call whose first argument stands for `handle`.
+    /// Evaluates a call whose first argument refers to `handle`.
     package mutating func perform(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,
@@ -70,7 +72,9 @@ package struct EventualCalls: ~Copyable {
         }
     }
 
-    /// The usual case of `get`; nil if the general path must decide.
+    /// Implements the common case of `get`.
+    ///
+    /// Returns nil if the general path must be taken.
     @inline(__always)
     mutating func plainValue(of key: Value, _ handle: EventualHandle, in arena: inout Arena) -> Value? {
         self.buffer.removeAll(capacityLimit: 2 * DataLimits.keyBytes)
@@ -162,7 +166,8 @@ package struct EventualCalls: ~Copyable {
             let bytes = try arguments[isMember ? 1 : 2].encoded(for: builtin, "the value", at: range)
             let span = arguments.count > 3 ? arguments[3].option("ttl") : nil
             let milliseconds = try span?.milliseconds(atLeast: 1, for: builtin, at: range)
-            // A member is stored a second time only if its key loses something, such as being a keyword.
+            // A member is also stored as the value only if its key encoding loses information, such as that it is a
+            // keyword.
             change = .put(isMember && bytes == self.key ? [] : bytes, milliseconds: milliseconds)
         } catch {
             throw error.code

@@ -15,7 +15,7 @@ package struct EventualCollection: Hashable, Sendable {
     package let kind: Kind
     package let name: String
 
-    /// The number of nodes that store each key; 0 if the program does not specify it.
+    /// The number of nodes that store each key, or 0 if the program does not specify it.
     package let replication: Int
 
     package init(_ kind: Kind, _ name: String, replication: Int = 0) {
@@ -25,11 +25,11 @@ package struct EventualCollection: Hashable, Sendable {
 
 /// The value of a key of an eventually consistent collection.
 package enum EventualValue: Hashable, Sendable {
-    /// Bytes of ``ValueCodec``.
+    /// A value as encoded by ``ValueCodec``.
     case bytes([UInt8])
     case count(Int128)
 
-    /// The bytes of ``ValueCodec`` for this value.
+    /// The value as encoded by ``ValueCodec``.
     package var encoded: [UInt8] {
         switch self {
         case .bytes(let bytes): return bytes
@@ -48,12 +48,14 @@ package enum EventualValue: Hashable, Sendable {
 
 /// A write to one key.
 package enum EventualChange: Hashable, Sendable {
+    /// Sets a value.
+    ///
     /// `milliseconds` is the time to live, or nil if the entry does not expire.
     case put([UInt8], milliseconds: Int64?)
     case increment(Int128)
     case remove
 
-    /// Refuses a put on a counter, and an increment of a value.
+    /// Rejects a put on a counter, and an increment of a plain value.
     package func check(against value: EventualValue?) throws(EvaluationError.Code) {
         switch (self, value) {
         case (.put, .count?):
@@ -97,7 +99,7 @@ package struct EventualRow: Hashable, Sendable {
 
 /// The changes of a collection after some position.
 package struct EventualChanges: Hashable, Sendable {
-    /// Nil if the node no longer has all of them.
+    /// The changed rows, or nil if the node no longer has all of them.
     package let rows: [EventualRow]?
 
     /// The position to continue from.
@@ -106,20 +108,22 @@ package struct EventualChanges: Hashable, Sendable {
     package init(rows: [EventualRow]?, position: UInt64) { (self.rows, self.position) = (rows, position) }
 }
 
-/// The eventually consistent data that a program can reach.
+/// The eventually consistent data that a program can access.
 ///
-/// A call returns at once if this node stores the key, and otherwise blocks for a round trip to another node.
+/// A call returns immediately if this node stores the key, and otherwise blocks for a round trip to another node.
 ///
 /// Isolation: any thread.
 package protocol EventualStore: AnyObject, Sendable {
-    /// Returns the number by which the other calls name the collection.
+    /// Opens a collection and returns the number that identifies it in the other calls.
     func open(_ collection: EventualCollection) throws(EvaluationError.Code) -> Int
 
-    /// If `mayWait` is false and the call would block, it throws `cancelled`.
-    func read(_ key: [UInt8], in collection: Int, mayWait: Bool) throws(EvaluationError.Code) -> EventualValue?
-    /// Appends the encoded value of a key without an allocation, if this node stores one value for it that does not expire.
+    /// Reads the value of a key.
     ///
-    /// - Returns: False in all other cases, which need ``read(_:in:mayWait:)``.
+    /// Throws `cancelled` if the call would block and `mayWait` is false.
+    func read(_ key: [UInt8], in collection: Int, mayWait: Bool) throws(EvaluationError.Code) -> EventualValue?
+    /// Appends the encoded value of a key without allocating, if this node stores a single non-expiring value for it.
+    ///
+    /// Returns false in all other cases, which require ``read(_:in:mayWait:)``.
     func copyValue(of key: Bytes, in collection: Int, to buffer: inout ByteBuffer) -> Bool
 
     func write(_ change: EventualChange, to key: [UInt8], in collection: Int) throws(EvaluationError.Code)
@@ -127,16 +131,18 @@ package protocol EventualStore: AnyObject, Sendable {
     /// Throws the error that a write would throw because the disk or the node is full.
     func checkWritable(_ change: EventualChange) throws(EvaluationError.Code)
 
-    /// Applies writes that have been checked, in their order and without blocking.
+    /// Applies writes that have already been checked, in order and without blocking.
     func apply(_ writes: [EventualWrite])
 
     /// Returns the entries whose encoded keys start with `prefix`, in no particular order.
     func scan(_ collection: Int, prefix: [UInt8]) throws(EvaluationError.Code) -> [EventualRow]
 
-    /// Returns the changes after a position; nil starts watching and returns the current position.
+    /// Returns the changes after a position.
+    ///
+    /// A nil position starts watching and returns the current position.
     func changes(of collection: Int, after position: UInt64?) throws(EvaluationError.Code) -> EventualChanges
 
-    /// Blocks until all earlier writes are on the disk of the node.
+    /// Blocks until all earlier writes are on the node's disk.
     func flush() throws(EvaluationError.Code)
 }
 
@@ -156,7 +162,7 @@ package struct EventualHandle: Sendable {
 }
 
 extension DataReference {
-    /// Nil for the data of the transactional store.
+    /// The eventually consistent collection, or nil if this refers to the transactional store.
     package var eventual: EventualCollection? {
         guard self.isEventual else { return nil }
         let kind: EventualCollection.Kind = self.form == .counter ? .counter : self.form == .set ? .set : .map

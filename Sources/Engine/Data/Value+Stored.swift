@@ -1,10 +1,12 @@
 package import FluentSyntax
 
-/// Values for their way, or for the disk.
+/// The encoding of values for transmission or storage.
 extension Value {
-    /// The value as it is; `noun` is what it is: `a message`.
+    /// Encodes the value.
     ///
-    /// - Throws: It holds what can't be stored, or is too large.
+    /// `noun` describes it in errors, for example `a message`.
+    ///
+    /// Throws if the value contains something that cannot be stored, or is too large.
     package func encoded(
         for builtin: Builtin,
         _ noun: String,
@@ -20,9 +22,9 @@ extension Value {
         return try Self.checked(buffer, DataLimits.valueBytes, for: builtin, noun, at: range)
     }
 
-    /// A message or a state that stays in its program: it may hold functions that have names.
+    /// Encodes a message or state that stays within its program, and so may contain named functions.
     ///
-    /// - Throws: It holds what can't be stored, or is too large.
+    /// Throws if the value contains something that cannot be stored, or is too large.
     func encodedForActors(by builtin: Builtin, _ noun: String, at range: SourceRange) throws(EvaluationError) -> [UInt8]
     {
         var buffer = ByteBuffer(capacity: 64)
@@ -41,9 +43,9 @@ extension Value {
         return try Self.checked(buffer, DataLimits.valueBytes, for: builtin, noun, at: range)
     }
 
-    /// Its canonical form: the same for equal values.
+    /// Returns the canonical key encoding, which is identical for equal values.
     ///
-    /// - Throws: It holds what can't be a key, or is too large.
+    /// Throws if the value contains something that cannot be a key, or is too large.
     func encodedKey(for builtin: Builtin, at range: SourceRange) throws(EvaluationError) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 32)
         do {
@@ -72,12 +74,12 @@ extension Value {
 extension ValueCodec {
     package static let encodingOfTrue = [Mark.true]
 
-    /// Of a text, as a value and as a key.
+    /// Returns the encoding of a string, which is the same as a value and as a key.
     package static func encoding(ofText text: String) -> [UInt8] { [Mark.string] + Array(text.utf8) }
 }
 
 extension Value {
-    /// Text of the build itself.
+    /// Creates a value from a static string.
     init(_ tag: Tag, lasting text: StaticString) {
         unsafe self.init(tag, text: UnsafeRawPointer(text.utf8Start), count: text.utf8CodeUnitCount)
     }

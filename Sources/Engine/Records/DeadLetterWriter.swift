@@ -1,14 +1,16 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// Writes the keys whose reduce failed to a part of the dead-letter sink, which is opened with the first of them.
+/// A writer that sends the keys whose reduce failed to a part of the dead-letter sink.
+///
+/// The part is opened for the first such key.
 final class DeadLetterWriter {
     private let sink: any Sink
     private let partition: Int
     private let attempt: Int
     private let job: String
 
-    /// The program that the job's functions come from, to say where one failed.
+    /// The program that defines the job's functions, used to report where one failed.
     private let source: SourceFile?
     private var writer: (any SinkWriter)?
     private(set) var parts: [SinkPart] = []
@@ -21,8 +23,8 @@ final class DeadLetterWriter {
         self.source = source
     }
 
-    /// Writes a line: `job`, `key`, `values` (how many there were, where that is known), `error`, and `at`, the place in
-    /// the program.
+    /// Writes a line with the fields `job`, `key`, `values` (their number, if known), `error` and `at` (the position in
+    /// the program).
     func write(key: Value, valueCount: Int64?, _ error: EvaluationError) throws(EngineError) {
         var line = ByteBuffer()
         line.append("{\"job\":")
@@ -70,7 +72,7 @@ final class DeadLetterWriter {
         }
     }
 
-    /// Gives up: what was written is removed.
+    /// Aborts the part and removes everything written to it.
     func discard() { self.writer?.discard() }
 }
 

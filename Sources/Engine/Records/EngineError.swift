@@ -1,30 +1,36 @@
 package import ConnectorKit
 package import FluentSyntax
 
-/// Why a stage can't go on.
+/// The reason why a stage cannot continue.
 package enum EngineError: Error, Sendable {
-    /// A lambda failed on a record or key and the job's policy is to stop.
+    /// A lambda failed on a record or key, and the job's policy is to stop.
     case evaluation(EvaluationError, RecordPlace)
-    /// A record isn't of the job's format, and the policy is to stop.
+    /// A record is not in the job's format, and the policy is to stop.
     case undecodable(reason: String, RecordPlace)
-    /// What follows in a file can't be read at all, whatever the policy is.
+    /// The rest of a file cannot be read at all.
+    ///
+    /// This is fatal under every policy.
     case unreadable(resource: String, reason: String)
     case connector(ConnectorError)
     case spill(SpillError)
-    /// Bytes of an exchange or run that can't be: a bug or broken memory.
+    /// An exchange or a run contains invalid bytes, which indicates a bug or faulty memory.
     case corrupt(String)
-    /// A stream whose records were taken to be in order of time has one that isn't: it has to begin again without that.
+    /// A stream that was assumed to be ordered by time has an out-of-order record.
+    ///
+    /// It must restart without that assumption.
     case disordered(TimedPlace)
-    /// A lambda saw that its job was cancelled.
+    /// A lambda noticed that its job was cancelled.
     case cancelled
 }
 
-/// Where a record lies: what a person needs to look at it.
+/// The location of a record, in enough detail for a user to find it.
 package struct RecordPlace: Hashable, Sendable {
-    /// The file, or how a key's group is called.
+    /// The name of the file, or a description of a key's group.
     package let resource: String
 
-    /// Offset of the record's first byte; of the decompressed bytes where the file is compressed.
+    /// The offset of the record's first byte.
+    ///
+    /// For a compressed file, it is an offset in the decompressed data.
     package let offset: Int64
 
     package init(resource: String, offset: Int64) {
@@ -33,7 +39,7 @@ package struct RecordPlace: Hashable, Sendable {
     }
 }
 
-/// A record and its event time, for people.
+/// The location and event time of a record, for error messages.
 package struct TimedPlace: Hashable, Sendable {
     package let place: RecordPlace
     package let time: Int64
@@ -44,11 +50,13 @@ package struct TimedPlace: Hashable, Sendable {
     }
 }
 
-/// A record that was left out under the policies `skip` and `dead-letter`.
+/// A record that was skipped under the policy `skip` or `dead-letter`.
 package struct RejectedRecord: Sendable {
     package let place: RecordPlace
     package let bytes: [UInt8]
-    /// Why, with the position in the program where it was a lambda's fault.
+    /// The reason for the rejection.
+    ///
+    /// If a lambda failed, `range` is its position in the program.
     package let reason: String
     package let range: SourceRange?
 

@@ -1,4 +1,4 @@
-/// The error of a line that a source has cut off because it exceeds the length limit.
+/// The error for a line that a source has truncated because it exceeds the length limit.
 struct OversizedLineError: Error, CustomStringConvertible {
     let limitBytes: Int
 

@@ -1,27 +1,29 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// Fields that the place of records says: they have them where they don't have them themselves.
+/// The fields derived from a split's path.
+///
+/// A record receives each of them unless it has its own field of that name.
 struct PlaceFields: ~Copyable {
     private var memory = Arena(limitBytes: 1 << 20)
 
-    /// Name and value in turn.
+    /// The names and values, alternating.
     private(set) var pairs: [Value] = []
 
     /// The names of all fields, including those without a value.
     private(set) var names: [String] = []
 
-    /// Set if a value doesn't have the type that the program names for its field.
+    /// The error, if a value does not have the type that the program declares for its field.
     private(set) var failure: CSVError?
 
-    /// Takes those of another place; what was asked for before is no longer valid.
+    /// Switches to the fields of another location, which invalidates the values returned earlier.
     mutating func set(_ place: SplitPlace?, format: RecordFormat) {
         self.memory.reset()
         self.pairs.removeAll()
         self.names = place?.fieldNames ?? []
         self.failure = nil
         for field in place?.fields ?? [] {
-            // A path is too short to fill the memory.
+            // A path is too short to exhaust the arena.
             guard let name = self.memory.makeText(.string, utf8: field.name),
                 let value = self.memory.makeText(.string, utf8: field.value)
             else { return }
@@ -47,7 +49,7 @@ struct PlaceFields: ~Copyable {
         return index.map { self.pairs[$0 + 1] }
     }
 
-    /// A record with the fields that it lacks; nil where there is no room for it.
+    /// Returns the record with the fields that it lacks added, or nil if the arena is full.
     func added(to record: Value, in arena: inout Arena) -> Value? {
         guard record.has(.map) else { return record }
         let known = record.pairs

@@ -3,11 +3,11 @@ internal import FluentSyntax
 internal import Glibc
 internal import JobPlan
 
-/// Cuts blocks into records and decodes them, one at a time.
+/// A decoder that splits blocks into records and decodes them one at a time.
 ///
 /// ## Order of calls
-/// For each resource or split: `begin` with its blocks in turn, after each of them `next` until it answers false; then
-/// `endResource`, and again `next` until it answers false.
+/// For each resource or split, call `begin` with each block in turn, followed by `next` until it returns false. Then
+/// call `endResource`, and call `next` again until it returns false.
 @safe
 struct RecordDecoder: ~Copyable {
     private let format: RecordFormat
@@ -18,10 +18,10 @@ struct RecordDecoder: ~Copyable {
     private var resource = ""
     private var isBehindLastBlock = false
 
-    /// The record here, valid until the next call of ``next(in:)``; nil where ``hasFields``.
+    /// The current record, valid until the next call of ``next(in:)``, or nil if ``hasFields`` is true.
     private(set) var record = Value.nil
 
-    /// Whether ``fields`` holds what the map reads, and ``record`` isn't built.
+    /// Whether ``fields`` holds the fields that the map reads, in which case ``record`` is not built.
     private(set) var hasFields = false
     let fieldCount: Int
     let fieldValues: UnsafeMutablePointer<Value>
@@ -34,27 +34,27 @@ struct RecordDecoder: ~Copyable {
     private var extractor: JSONFieldExtractor
     private var csv: CSVReader
 
-    /// Whether lines of JSON are decoded to some of their fields.
+    /// Whether only selected fields are decoded from JSON lines.
     private let extractsFields: Bool
 
-    /// The line at the position that ``nextKnown(in:)`` has looked at, and left to ``next(in:)``.
+    /// The line at the current position, if ``nextKnown(in:)`` has scanned it and left it to ``next(in:)``.
     private var seenLine: JSONLine?
 
-    /// Why nothing of the resource can be read.
+    /// The error that makes the whole resource unreadable.
     private var csvFailure: CSVError?
 
-    /// The line that the block holds only the beginning of, until it is rejected.
+    /// The oversized line of which the block holds only the start, until that line is rejected.
     private var oversized: (excerptCount: Int, error: OversizedLineError)?
 
-    /// Whether a line may hold several values of JSON: not where reading may be taken up again in its middle.
+    /// Whether a line may hold several JSON values, which is unsafe if reading could resume in mid-line.
     private let cutsValues: Bool
 
-    /// The bytes of the record as they lie in its file, without the line's end.
+    /// The bytes of the record as they appear in the file, without the line terminator.
     private(set) var rawBytes: Bytes
     private(set) var recordOffset: Int64 = 0
     private var text = ByteBuffer(capacity: 16)
 
-    /// Memory behind a block that may be read.
+    /// The number of bytes after a block that are safe to read.
     private static let readableCount = SourceBlock.padding
 
     init(_ step: DecodeStep, cutsValues: Bool = true, warnings: DataWarnings? = nil) {
@@ -78,7 +78,8 @@ struct RecordDecoder: ~Copyable {
         self.fillAbsentValues()
     }
 
-    /// What stands for fields that a record lacks: what its place says, or the default of whoever reads them.
+    /// Computes the value of each field for records that lack it: the value from the split's path, or else the reader's
+    /// default.
     private mutating func fillAbsentValues() {
         self.absentMemory.reset()
         for (index, field) in self.projected.enumerated() {
@@ -87,7 +88,9 @@ struct RecordDecoder: ~Copyable {
         }
     }
 
-    /// A column that the place of the records says may be missing.
+    /// Creates the CSV reader.
+    ///
+    /// A column that the split's path supplies may be missing from the file.
     private mutating func makeReader() {
         guard case .csv(let dialect) = self.format else { return }
         let columns = self.isProjected ? self.projected.map { CSVColumn($0.name, isRequired: !$0.isOptional) } : nil
@@ -96,7 +99,7 @@ struct RecordDecoder: ~Copyable {
         self.csv.context = context
     }
 
-    /// Records of another place follow.
+    /// Sets the location of the records that follow.
     mutating func setPlace(_ place: SplitPlace?) {
         self.csv.context.schema = place?.schema?.object as? TableSchema
         guard self.hasPlaceFields || place?.fieldNames.isEmpty == false else { return }
@@ -117,15 +120,15 @@ struct RecordDecoder: ~Copyable {
         unsafe self.absentValues.deallocate()
     }
 
-    /// The key of the record: the offset of its line.
+    /// The key of the record, which is the offset of its line.
     var key: Value { Value(self.recordOffset) }
 
-    /// Where the next line begins, in blocks of lines.
+    /// The offset of the next line, for line-based formats.
     var nextLineOffset: Int64 { self.blockPosition + Int64(min(self.position, self.count)) }
 
     var place: RecordPlace { RecordPlace(resource: self.resource, offset: self.recordOffset) }
 
-    /// The value of a field that the map reads.
+    /// Returns the value of a field that the map reads.
     @inline(__always)
     func field(_ index: Int) -> Value { unsafe self.fieldValues[index] }
 
@@ -144,7 +147,7 @@ struct RecordDecoder: ~Copyable {
                 self.csvFailure = self.placeFields.failure
             }
             let bytes = unsafe Bytes(start: self.base, count: self.count)
-            // A part of a file comes behind the file's beginning, which says how it is written.
+            // A split inside a file is preceded by the start of the file, from which the dialect is determined.
             let isHead = split.start > 0 && block.position == 0
             do throws(CSVError) {
                 try self.csv.begin(bytes, at: block.position, isHead: isHead)
@@ -157,24 +160,24 @@ struct RecordDecoder: ~Copyable {
         self.isBehindLastBlock = false
     }
 
-    /// Goes to a record of the block by its offset there.
+    /// Moves to the record at the given offset in the block.
     mutating func seek(to position: Int) {
         self.position = position
         self.seenLine = nil
     }
 
-    /// There are no more blocks of the resource.
+    /// Signals that the resource has no more blocks.
     mutating func endResource() {
         self.count = 0
         self.position = 0
         self.isBehindLastBlock = true
     }
 
-    /// Goes on to the next record.
+    /// Advances to the next record, or returns false if there is none.
     ///
-    /// - Returns: False when there is none.
-    /// - Throws: The record isn't of its format; ``rawBytes`` and ``place`` tell which, and the next call goes on behind
-    ///   it. After ``CSVError``s that don't come as rejected records the resource can't be read any further.
+    /// Throws if the record is not in the expected format. ``rawBytes`` and ``place`` then identify the record, and the
+    /// next call continues after it. After a ``CSVError`` that is not reported as a rejected record, the rest of the
+    /// resource cannot be read.
     @inline(__always)
     mutating func next(in arena: inout Arena) throws -> Bool {
         switch self.format {
@@ -183,7 +186,7 @@ struct RecordDecoder: ~Copyable {
             self.cutLine()
             self.record = Value(.string, text: self.rawBytes)
         case .json:
-            // Blank lines between records are none.
+            // Blank lines are not records.
             var line: JSONLine
             repeat {
                 guard self.position < self.count else { return try self.endBlock() }
@@ -210,7 +213,7 @@ struct RecordDecoder: ~Copyable {
 
     /// Rejects an oversized line, and otherwise returns false.
     ///
-    /// Blocks of ordinary lines pay for the check only once.
+    /// For blocks of ordinary lines, the check runs only once per block.
     @inline(never)
     private mutating func endBlock() throws -> Bool {
         guard let (count, error) = self.oversized.take() else { return false }
@@ -219,7 +222,7 @@ struct RecordDecoder: ~Copyable {
         throw error
     }
 
-    /// Whether the line that was cut has nothing but white space, as JSON has it.
+    /// Whether the current line contains only JSON whitespace.
     @inline(__always)
     private var isBlankLine: Bool {
         guard self.rawBytes.count > 0 else { return true }
@@ -263,9 +266,9 @@ struct RecordDecoder: ~Copyable {
         }
     }
 
-    /// Decodes the first of several objects or arrays on a line, and leaves the others to the next calls.
+    /// Decodes the first of several objects or arrays on a line, and leaves the rest to later calls.
     ///
-    /// `error`: What the line as a whole gave.
+    /// `error` is the error from decoding the line as a whole.
     @inline(never)
     private mutating func decodeFirstValue(in arena: inout Arena, after error: JSONError) throws {
         let line = self.rawBytes
@@ -307,7 +310,7 @@ struct RecordDecoder: ~Copyable {
         if step == .rejected, let error = self.csv.rejection { throw error }
         self.hasFields = self.csv.isProjected && self.fieldCount > 0
         guard self.hasFields else {
-            // Where no field is wanted, nobody looks at the record.
+            // If no field is needed, the record is never read.
             self.record = try self.csv.isProjected ? .nil : self.csv.value(in: &arena)
             return true
         }
@@ -318,7 +321,8 @@ struct RecordDecoder: ~Copyable {
         return true
     }
 
-    /// The first line of a record that was decoded, up to so many bytes; empty where it lies in no block any more.
+    /// Returns up to `byteLimit` bytes of a decoded record's first line, or an empty array if its block is no longer
+    /// available.
     func line(at offset: Int64, byteLimit: Int) -> [UInt8] {
         var rest = self.rawBytes
         if offset != self.recordOffset {
@@ -329,10 +333,10 @@ struct RecordDecoder: ~Copyable {
         return Array(rest.slice(0, min(rest.count, byteLimit)).array.prefix { !"\r\n".utf8.contains($0) })
     }
 
-    /// Decodes a message, whose bytes must stay as they are while the record is used.
+    /// Decodes a message, whose bytes must remain unchanged while the record is in use.
     ///
-    /// - Returns: False where it holds no record, as a CSV message of an empty line does.
-    /// - Throws: As ``next(in:)``.
+    /// Returns false if the message holds no record, such as a CSV message with an empty line. Throws like
+    /// ``next(in:)``.
     mutating func decode(
         _ message: UnsafeRawBufferPointer,
         at place: RecordPlace,
@@ -377,9 +381,9 @@ struct RecordDecoder: ~Copyable {
         return true
     }
 
-    /// Takes a record that a stage handed on, whose bytes must stay as they are while the record is used.
+    /// Decodes a record from an earlier stage, whose bytes must remain unchanged while the record is in use.
     ///
-    /// `writesText`: whether ``rawBytes`` is to be its JSON text.
+    /// If `writesText` is set, ``rawBytes`` becomes the record's JSON text.
     mutating func decode(
         encoded bytes: Bytes,
         at place: RecordPlace,
@@ -398,7 +402,7 @@ struct RecordDecoder: ~Copyable {
         self.rawBytes = self.text.bytes
     }
 
-    /// Takes a value of the transactional store, whose bytes must stay as they are while the record is used.
+    /// Decodes a value from the transactional store, whose bytes must remain unchanged while the record is in use.
     mutating func decode(stored value: UnsafeRawBufferPointer, at place: RecordPlace, in arena: inout Arena) throws {
         let start = unsafe value.baseAddress?.assumingMemoryBound(to: UInt8.self) ?? self.base
         // Late and rejected records are written as text.
@@ -410,7 +414,7 @@ struct RecordDecoder: ~Copyable {
         )
     }
 
-    /// Bytes up to the end of the page: they can be read if the one before them can.
+    /// Returns the number of bytes from `end` to the end of its memory page, all of which are safe to read.
     private static func readableCount(behind end: UnsafePointer<UInt8>) -> Int {
         let offset = Int(UInt(bitPattern: end) & 4_095)
         return offset == 0 ? 0 : 4_096 - offset
@@ -427,7 +431,7 @@ struct RecordDecoder: ~Copyable {
         self.takeLine(length)
     }
 
-    /// Bytes from the position on.
+    /// The bytes from the current position to the end of the block.
     @inline(__always)
     private var rest: Bytes { unsafe Bytes(start: self.base + self.position, count: self.count &- self.position) }
 
@@ -439,9 +443,9 @@ struct RecordDecoder: ~Copyable {
         return line
     }
 
-    /// Goes on to the next record of the block where it is a plain line of JSON with the fields of the one before.
+    /// Advances to the next record if it is a plain JSON line with the same fields as the previous one.
     ///
-    /// - Returns: False where it is another, or there is none: ``next(in:)`` tells.
+    /// Returns false for any other record and at the end of the block. The caller must then use ``next(in:)``.
     @inline(__always)
     mutating func nextKnown(in arena: inout Arena) -> Bool {
         guard self.extractsFields, self.position < self.count, self.seenLine == nil else { return false }
@@ -471,13 +475,13 @@ struct RecordDecoder: ~Copyable {
     }
 }
 
-/// What makes the rest of a resource unreadable, whatever the policy for bad records is.
+/// An error that makes the rest of a resource unreadable, regardless of the policy for bad records.
 struct FatalDecodingError: Error {
     let reason: String
 }
 
 extension Constant {
-    /// The value of a constant without elements; nil for all others.
+    /// Returns the value of a simple constant such as a number or string, or nil for any other constant.
     func simpleValue(in arena: inout Arena) -> Value? {
         switch self {
         case .nil: .nil

@@ -1,16 +1,17 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// What becomes of records that fail.
+/// The policy for records that fail.
 enum RecordPolicy: Hashable {
     case fail
     case skip
 }
 
 extension RecordPolicy {
-    /// Whether a record or a key that fails so is passed over.
+    /// Returns whether a record or key that fails with this error is skipped.
     ///
-    /// A fault of the program as a whole is no record's: it would reject them all, and look like success.
+    /// A fault in the program as a whole is never skipped, because it would reject every record and the job would
+    /// appear to succeed.
     func passes(over error: EvaluationError) -> Bool { self != .fail && !error.code.isProgramFault }
 
     func passes(over error: EngineError) -> Bool {

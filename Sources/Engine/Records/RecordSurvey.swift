@@ -1,29 +1,31 @@
 package import ConnectorKit
 package import JobPlan
 
-/// Finds out what the first records of a source have in common.
+/// A sampler that infers the common shape of the first records of a source.
 package struct RecordSurvey: ~Copyable {
     private var decoder: RecordDecoder
     private var arena = Arena(limitBytes: 64 << 20)
 
-    /// Nil before the first record.
+    /// The shape inferred so far, or nil before the first record.
     package private(set) var shape: FieldShape?
     private var recordCount = 0
 
-    /// Records that are looked at.
+    /// The maximum number of records to sample.
     private static let recordLimit = 2_000
 
-    /// Levels of maps and lists in each other that are looked at.
+    /// The maximum nesting depth of maps and lists to inspect.
     private static let depthLimit = 8
 
-    /// Elements of a list that are looked at.
+    /// The maximum number of elements to inspect in each list.
     private static let elementLimit = 20
 
     package init(_ format: RecordFormat) {
         self.decoder = RecordDecoder(DecodeStep(format: format))
     }
 
-    /// Looks at the records of a block; those that can't be read are left to whoever reads them all.
+    /// Samples the records of a block.
+    ///
+    /// Unreadable records are ignored, because the full read will report them.
     package mutating func add(_ block: SourceBlock, of split: Split, place: SplitPlace?) {
         self.decoder.setPlace(place)
         self.decoder.begin(block, of: split)

@@ -1,11 +1,11 @@
-/// The first records that were left out, by file and offset: the same whoever came upon them first.
+/// The first skipped records by file and offset, regardless of which subtask encountered them first.
 ///
-/// Of groups whose reduce failed, which come behind all records, those are first whose key is the smallest as text.
+/// Groups whose reduce failed come after all records, ordered by the text of their keys.
 package struct RejectedExamples: Sendable {
-    /// How many are kept.
+    /// The maximum number of examples.
     package static let countLimit = 5
 
-    /// In order, without the bytes of the records.
+    /// The examples in order, without the bytes of the records.
     package private(set) var records: [RejectedRecord] = []
 
     package init() {}
@@ -31,11 +31,13 @@ extension RejectedRecord {
 extension RecordPlace {
     private static let groupPrefix = "the values of key "
 
-    /// The values of a key, which is cut where it is too long to show.
+    /// Creates the location of a key's values.
+    ///
+    /// The caller truncates a key that is too long to show.
     init(ofKey key: String) {
         self.init(resource: Self.groupPrefix + key, offset: 0)
     }
 
-    /// Whether this is a key's values and no record of a file.
+    /// Whether this identifies the values of a key rather than a record in a file.
     package var isGroup: Bool { self.resource.hasPrefix(Self.groupPrefix) }
 }

@@ -1,8 +1,10 @@
 internal import ConnectorKit
 
 extension RejectedRecord {
-    /// The line of a dead-letter sink: `file`, `offset`, `error`, and the record as text in `record`, or as an array of
-    /// numbers in `bytes` where it isn't UTF-8.
+    /// Appends the line for a dead-letter sink.
+    ///
+    /// It has the fields `file`, `offset` and `error`, and the record as text in `record`, or as an array of numbers in
+    /// `bytes` if it is not valid UTF-8.
     func append(to buffer: inout ByteBuffer) {
         buffer.append("{\"file\":")
         buffer.append(json: self.place.resource)
@@ -26,7 +28,7 @@ extension RejectedRecord {
 }
 
 extension OutputBlock {
-    /// Adds the line of a dead-letter sink.
+    /// Appends the dead-letter line for a record.
     func append(_ record: RejectedRecord) {
         var line = ByteBuffer()
         record.append(to: &line)

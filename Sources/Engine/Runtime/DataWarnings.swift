@@ -1,6 +1,6 @@
 internal import Synchronization
 
-/// Collects the warnings about the data of one job, and passes each of them on once.
+/// A collector for the warnings about one job's data, which delivers each warning once.
 ///
 /// Isolation: any thread.
 package final class DataWarnings: Hashable, Sendable {
@@ -12,7 +12,7 @@ package final class DataWarnings: Hashable, Sendable {
         var comparedFields: [String] = []
     }
 
-    /// A warning that records can cause again and again, and that is therefore checked for without the lock.
+    /// A warning that records can trigger repeatedly, and that is therefore deduplicated without the lock.
     enum Frequent: UInt8 {
         case textExtreme = 1
         case formula = 2
@@ -21,10 +21,12 @@ package final class DataWarnings: Hashable, Sendable {
         case swallowedLines = 16
     }
 
+    /// The maximum number of subjects.
+    ///
     /// Warnings about further subjects are dropped.
     private static let subjectLimit = 32
 
-    /// Separates the parts of a warning in the note of a worker process.
+    /// The separator between the parts of a warning in a note from a worker process.
     private static let noteSeparator: Character = "\u{1F}"
 
     private let state = Mutex(State())  // tidy:allow subtasks share it, and lock it only to warn
@@ -32,7 +34,9 @@ package final class DataWarnings: Hashable, Sendable {
 
     package init() {}
 
-    /// Sets what receives the text of each warning; earlier warnings are not repeated.
+    /// Sets the receiver for the text of each warning.
+    ///
+    /// Earlier warnings are not repeated.
     package func deliver(to receiver: @escaping @Sendable (String) -> Void) {
         self.state.withLock { $0.receiver = { _, text in receiver(text) } }
     }
@@ -42,7 +46,7 @@ package final class DataWarnings: Hashable, Sendable {
         self.state.withLock { $0.receiver = { send("\(Self.noteSeparator)\($0)\(Self.noteSeparator)\($1)") } }
     }
 
-    /// Reports the warning in the note of a worker process, or returns false if the note has none.
+    /// Reports the warning in a note from a worker process, or returns false if the note contains none.
     package func accept(note: String) -> Bool {
         let parts = note.split(separator: Self.noteSeparator, maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count == 3 else { return false }
@@ -64,12 +68,12 @@ package final class DataWarnings: Hashable, Sendable {
         self.report(text(), about: "\(warning)")
     }
 
-    /// Names the fields whose values may reach `min` or `max`.
+    /// Sets the names of the fields whose values may reach `min` or `max`.
     func setComparedFields(_ names: [String]) { self.state.withLock { $0.comparedFields = names } }
 
     /// Warns if the result of `min` or `max` is a string that looks like a number.
     ///
-    /// `input` is the argument of a stream's aggregate, as the program writes it.
+    /// `input` is the source text of the argument of a stream's aggregate.
     @inline(never)
     func checkExtreme(_ value: Value, isMaximum: Bool, input: String? = nil) {
         guard value.has(.string), self.reported.load(ordering: .relaxed) & Frequent.textExtreme.rawValue == 0 else {
@@ -90,14 +94,16 @@ package final class DataWarnings: Hashable, Sendable {
         }
     }
 
-    /// A collector is no part of the value of the settings that carry it.
+    /// Returns true, so that a collector does not affect the equality of the settings that contain it.
     package static func == (left: DataWarnings, right: DataWarnings) -> Bool { true }
 
     package func hash(into hasher: inout Hasher) {}
 }
 
 extension Bytes {
-    /// Whether this is a number that is not padded with zeros: padded numbers are in numeric order as strings too.
+    /// Whether this is a number without zero padding.
+    ///
+    /// Padded numbers sort correctly even as strings.
     fileprivate var looksNumeric: Bool {
         // Dates and times are the usual arguments, and this excludes them quickly.
         if self.count > 4, self[4] == UInt8(ascii: "-") && self[3] &- UInt8(ascii: "0") < 10 { return false }

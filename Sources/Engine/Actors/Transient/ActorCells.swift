@@ -1,30 +1,38 @@
-/// The states of the actors of a lane, found by the bytes of their keys: open addressing with linear probing.
+/// A hash table of the actor states in a shard, indexed by encoded key.
+///
+/// It uses open addressing with linear probing.
 struct ActorCells {
     struct Cell {
         var key: [UInt8] = []
 
-        /// Bytes of ``ValueCodec``, which are never empty; empty in a free slot.
+        /// The state as encoded by ``ValueCodec``.
+        ///
+        /// An encoding is never empty, so an empty array marks a free slot.
         var state: [UInt8] = []
         var hash: UInt32 = 0
         var type: UInt16 = 0
 
-        /// Whether its letters go to whoever runs the lane.
+        /// Whether the actor's messages are returned to the shard's driver instead of being processed directly.
         var isHeld = false
 
         var isFree: Bool { self.state.isEmpty }
         var id: TransientID { TransientID(type: Int(self.type), key: self.key) }
     }
 
-    /// Their number is a power of two, and half of them at least are free.
+    /// The slots.
+    ///
+    /// Their number is a power of two, and at least half of them are free.
     private(set) var slots = Array(repeating: Cell(), count: 16)
     private(set) var count = 0
 
-    /// Of keys and states, and what each actor costs besides.
+    /// The size of all keys and states, plus a fixed overhead per actor.
     private(set) var byteCount = 0
 
     private static var overheadBytes: Int { 128 }
 
-    /// The actors of a lane have some bits of their hashes in common.
+    /// Returns the first slot to probe.
+    ///
+    /// The hash is remixed because all actors of a shard share some hash bits.
     @inline(__always)
     private func firstSlot(_ hash: UInt32) -> Int {
         Int(truncatingIfNeeded: (UInt64(hash) &* 0x9E37_79B9_7F4A_7C15) >> 32) & (self.slots.count &- 1)
@@ -49,7 +57,7 @@ struct ActorCells {
 
     func slot(of actor: TransientID) -> Int? { actor.withName { self.slot(of: $0) } }
 
-    /// For an actor that isn't there.
+    /// Inserts an actor, which must not be in the table yet.
     mutating func insert(_ actor: TransientID, state: [UInt8]) {
         if 2 * (self.count + 1) > self.slots.count {
             let old = exchange(&self.slots, with: Array(repeating: Cell(), count: 2 * self.slots.count))
@@ -71,7 +79,7 @@ struct ActorCells {
         self.byteCount -= self.slots[slot].key.count + self.slots[slot].state.count + Self.overheadBytes
         var (hole, next) = (slot, self.slot(after: slot))
         let mask = self.slots.count - 1
-        // Cells move up that would no longer be found behind the hole.
+        // Shift back the cells that probing would no longer find after the hole.
         while !self.slots[next].isFree {
             if (next - self.firstSlot(self.slots[next].hash)) & mask >= (next - hole) & mask {
                 self.slots.swapAt(hole, next)
@@ -82,7 +90,7 @@ struct ActorCells {
         self.slots[hole] = Cell()
     }
 
-    /// In the memory of the old state, unless that is far too much.
+    /// Replaces a state, reusing the old state's memory unless that is much larger than needed.
     @inline(__always)
     mutating func setState(_ state: Bytes, at slot: Int) {
         let oldCount = self.slots[slot].state.count

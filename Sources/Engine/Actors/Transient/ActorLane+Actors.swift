@@ -1,6 +1,6 @@
-/// The actors of a lane, for whoever begins, ends and shows them.
+/// Operations for starting, stopping and inspecting the actors of a shard.
 extension ActorLane {
-    /// Whether actors may begin, and states grow.
+    /// Whether there is enough memory to start actors and to grow states.
     package var hasRoom: Bool { self.cells.byteCount &* self.setting.laneCount < ActorLimits.transientBytes }
 
     package static var fullReason: String {
@@ -8,12 +8,12 @@ extension ActorLane {
             + "stop, or add nodes"
     }
 
-    /// Nil for an actor that isn't there.
+    /// Returns the encoded state of an actor, or nil if the actor does not exist.
     package func state(of actor: TransientID) -> [UInt8]? {
         self.cells.slot(of: actor).map { self.cells.slots[$0].state }
     }
 
-    /// Gives an actor an encoded state, with which it begins where it isn't there.
+    /// Sets the encoded state of an actor, creating the actor if it does not exist.
     package mutating func setState(_ state: [UInt8], of actor: TransientID) {
         guard !state.isEmpty else { return }
         guard let slot = self.cells.slot(of: actor) else { return self.cells.insert(actor, state: state) }
@@ -24,17 +24,19 @@ extension ActorLane {
         if let slot = self.cells.slot(of: actor) { self.cells.remove(at: slot) }
     }
 
-    /// The letters of an actor that is held make ``run()`` halt.
+    /// Holds or releases an actor.
+    ///
+    /// ``run()`` halts at each message for a held actor.
     package mutating func hold(_ actor: TransientID, _ isHeld: Bool) {
         if let slot = self.cells.slot(of: actor) { self.cells.hold(isHeld, at: slot) }
     }
 
-    /// In an order that follows from their keys.
+    /// Calls `body` for each actor, in an order that is determined by the keys.
     package func forEachActor(_ body: (TransientID, _ state: [UInt8]) -> Void) {
         for cell in self.cells.slots where !cell.isFree { body(cell.id, cell.state) }
     }
 
-    /// How many letters there are for each actor, in the queue and in some batches.
+    /// Returns the number of messages for each actor, counting both the queue and `batches`.
     package func letterCounts(with batches: [[UInt8]]) -> [TransientID: Int] {
         var counts: [TransientID: Int] = [:]
         self.forEachRow { counts[$0.name.id, default: 0] += 1 }

@@ -1,15 +1,15 @@
 internal import FluentSyntax
 
-/// Beginning, suspending and ending clauses.
+/// Operations that start, suspend and finish receive clauses.
 extension ActorLane {
-    /// What a letter counts for in a round, whatever its clause does.
+    /// The fixed number of steps that each message costs in a round, in addition to the steps of its clause.
     static var letterSteps: Int { 32 }
 
     static var sparesLimit: Int { 64 }
 
-    /// Gives a message to an actor that is there, whether it is held or not.
+    /// Delivers a message to an existing actor, even if it is held.
     ///
-    /// - Returns: Nil where nothing is left to be done.
+    /// Returns nil if the caller has nothing more to do.
     package mutating func give(_ content: [UInt8], to actor: TransientID, isTraced: Bool) -> ClauseOutcome? {
         guard let slot = self.cells.slot(of: actor) else { return nil }
         return actor.withName { name in
@@ -17,16 +17,16 @@ extension ActorLane {
         }
     }
 
-    /// Lets the clause of an actor go on that has waited.
+    /// Resumes an actor's suspended clause.
     ///
-    /// - Returns: Nil where nothing is left to be done.
+    /// Returns nil if the caller has nothing more to do.
     package mutating func resume(
         _ clause: WaitingClause,
         of actor: TransientID,
         with news: ClauseNews
     ) -> ClauseOutcome? {
         guard let slot = self.cells.slot(of: actor) else { return nil }
-        // It goes on with the code that it began with, also where the program has defined more since.
+        // The clause resumes with the code that it started with, even if the program has added definitions since.
         let isCurrent = clause.machine.program === self.actors.program
         self.exchangeMachine(with: clause)
         self.machine.host.news = news
@@ -55,7 +55,7 @@ extension ActorLane {
         self.messageCount &+= 1
         self.machine.beginRecord()
         do throws(EvaluationError) {
-            // Copies: a clause that waits outlasts the queue.
+            // Copy the inputs, because a suspended clause outlives the queue.
             let key = try Self.copy(name.key, to: &self.machine.workspace.arena)
             var stored: Value?
             self.cells.slots[slot].state.withBytes {
@@ -86,7 +86,9 @@ extension ActorLane {
         return .failed(error, value: self.machine.encoding(of: error))
     }
 
-    /// The clause keeps the machine, and the lane goes on with that of `spare`.
+    /// Suspends the running clause.
+    ///
+    /// The clause keeps the machine, and the shard continues with the machine of `spare`.
     private mutating func suspend(for wait: ClauseWait, in spare: WaitingClause) -> ClauseOutcome {
         let deeds = self.machine.host.takeDeeds(isTaken: true)
         self.exchangeMachine(with: spare)
@@ -118,7 +120,9 @@ extension ActorLane {
         return copy.text
     }
 
-    /// `bytes`: In the arena; nil where that had no room for them.
+    /// Decodes a value from `bytes`, which must be in the arena.
+    ///
+    /// Nil means that the arena had no space for the bytes.
     @inline(__always)
     private static func decode(_ bytes: Bytes?, in arena: inout Arena) throws(EvaluationError) -> Value {
         guard let bytes else { throw self.failure(.outOfMemory, arena) }

@@ -1,27 +1,27 @@
 internal import CoreTypes
 internal import FluentSyntax
 
-/// Some of the actors of a program that aren't durable, and their letters in one queue: what runs for each message.
+/// A shard of a program's transient actors, with one queue for all their messages.
 ///
-/// It gives plain messages to actors that are there, keeps their states, and sorts what they send. For all else it halts, and
-/// whoever runs it decides.
+/// This is the hot path for each message. The shard delivers plain messages to existing actors, stores their states,
+/// and routes the messages that they send. In every other case it halts and leaves the decision to its driver.
 package struct ActorLane: ~Copyable {
-    /// Why ``run()`` has returned.
+    /// The reason why ``run()`` returned.
     package enum Halt {
-        /// No letter waits.
+        /// The queue is empty.
         case empty
 
-        /// The round has taken its steps, or a brief one has met a letter that takes longer.
+        /// The round has used up its steps, or a brief round has reached a message that needs more time.
         case busy
 
-        /// A signal, or a letter for an actor that is held or isn't there; it has left the queue.
+        /// A signal, or a message for an actor that is held or does not exist, has been removed from the queue.
         case letter(TransientLetter)
 
-        /// A clause has done more than to become something and to send.
+        /// A clause has done more than change its state and send messages.
         case clause(TransientLetter, ClauseOutcome)
     }
 
-    /// What a lane is among others, and what its clauses may do.
+    /// The position of a shard among the node's shards, and the limits that apply to its clauses.
     package struct Setting: Sendable {
         package let program: String
         package let number: Int
@@ -39,34 +39,42 @@ package struct ActorLane: ~Copyable {
     var cells = ActorCells()
     var machine: Machine<TransientHost>
 
-    /// Machines in which clauses have waited.
+    /// Spare machines, left over from clauses that were suspended.
     var spares: [WaitingClause] = []
 
-    /// Letters from `position` on, and those that have come since these are read.
+    /// The queued messages, starting at `position`.
+    ///
+    /// Messages that arrive while these are being read go to `arrivals`.
     private(set) var queue = ByteBuffer()
     private(set) var position = 0
     private(set) var arrivals = ByteBuffer()
 
-    /// Batches for the other lanes, and for other nodes.
+    /// The outgoing batches for other shards.
+    ///
+    /// `forNodes` holds those for other nodes.
     private var forLanes: [[UInt8]]
     private var forNodes: [(node: UInt32, rows: [UInt8])] = []
     private var hasBatches = false
 
-    /// Of plain clauses.
+    /// The replies that plain clauses have sent to clients.
     var answers: [ClientAnswer] = []
 
-    /// Messages that clauses were given.
+    /// The number of messages delivered to clauses.
     package internal(set) var messageCount = 0
     var stepsLeft = 0
     private let isCancelled: @Sendable () -> Bool
 
-    /// Of a round: a fraction of a millisecond.
+    /// The step budget of a round, which takes a fraction of a millisecond.
     private static var roundSteps: Int { 1 << 16 }
 
-    /// A queue gives back what it has needed beyond this.
+    /// The capacity that an emptied queue retains.
+    ///
+    /// Any excess is freed.
     private static var keptBytes: Int { 1 << 20 }
 
-    /// `isCancelled` is asked a few thousand times a second while a clause runs long.
+    /// Creates a shard.
+    ///
+    /// `isCancelled` is called a few thousand times per second during a long-running clause.
     package init(
         _ actors: CompiledActors,
         _ setting: Setting,
@@ -80,7 +88,7 @@ package struct ActorLane: ~Copyable {
         self.machine = Self.makeMachine(actors, setting)
         self.machine.stop(when: isCancelled)
         self.machine.host.random = SplitMix64(seed: seed)
-        // Answers to an earlier life of an actor have other numbers.
+        // Start at a random request number, so that replies to an earlier incarnation of an actor do not match.
         self.machine.host.lastQuestion = Int64(self.machine.host.random.next() >> 12)
     }
 
@@ -88,7 +96,7 @@ package struct ActorLane: ~Copyable {
         Machine(program: actors.program, limits: setting.limits, host: TransientHost(actors, program: setting.program))
     }
 
-    /// The program has defined more.
+    /// Switches to newly compiled code after the program has added definitions.
     package mutating func use(_ actors: CompiledActors) {
         self.actors = actors
         self.spares = []
@@ -100,12 +108,12 @@ package struct ActorLane: ~Copyable {
         self.machine.host.base.nodes = homes.nodes
     }
 
-    /// Where clauses read exact data from now on.
+    /// Sets the source from which clauses read the transactional store.
     package mutating func read(from source: any DataSource) { self.machine.host.source = source }
 
     package mutating func use(_ environment: (any ServiceEnvironment)?) { self.machine.host.environment = environment }
 
-    /// Goes on with another machine, which gets what is the lane's.
+    /// Swaps the shard's machine with that of `clause`, carrying over the state that belongs to the shard.
     mutating func exchangeMachine(with clause: WaitingClause) {
         clause.machine.workspace.isCancelled = self.machine.workspace.isCancelled
         clause.machine.host.world = self.machine.host.world
@@ -129,7 +137,7 @@ package struct ActorLane: ~Copyable {
 
     package var isRoundOver: Bool { self.stepsLeft <= 0 }
 
-    /// Gives letters out, in the order in which they came.
+    /// Delivers messages in arrival order until the shard has to halt.
     package mutating func run() -> Halt {
         while true {
             if self.position == self.queue.count {
@@ -148,7 +156,7 @@ package struct ActorLane: ~Copyable {
             }
             let outcome = self.call(slot, row.name, row.content, isTraced: false)
             if case .failed(let error, _)? = outcome, error.code == .cancelled, self.machine.host.world.isBrief {
-                // Nothing has come of it, so another thread can begin it again.
+                // The clause has had no effect, so another thread can restart it.
                 self.messageCount -= 1
                 return .busy
             }
@@ -157,12 +165,12 @@ package struct ActorLane: ~Copyable {
         }
     }
 
-    // MARK: Letters
+    // MARK: Messages
 
-    /// Takes a batch that is for this lane.
+    /// Enqueues a batch that is addressed to this shard.
     package mutating func add(_ rows: [UInt8]) { rows.withBytes { self.arrivals.append($0) } }
 
-    /// Sorts a batch by the homes of its receivers.
+    /// Routes each message of a batch to the node and shard of its receiver.
     package mutating func send(_ rows: [UInt8]) { rows.withBytes { self.send($0) } }
 
     @inline(__always)
@@ -172,7 +180,7 @@ package struct ActorLane: ~Copyable {
             let row = LetterRow(at: position, of: rows)
             position &+= row.bytes.count
             let isSpawned = self.machine.host.letters.types[row.name.type].placement == .anywhere
-            // This node refuses what is for one that is down.
+            // A message for a node that is down stays on this node, which rejects it.
             if let node = self.homes.node(of: row.name, isSpawned: isSpawned), node != self.homes.itself {
                 self.send(row, to: node)
                 continue
@@ -198,7 +206,7 @@ package struct ActorLane: ~Copyable {
         unsafe self.forNodes[place].rows.append(contentsOf: row.bytes.buffer)
     }
 
-    /// Hands on what was sent to other lanes and nodes.
+    /// Removes the outgoing batches for other shards and nodes, and passes them to the callbacks.
     package mutating func takeBatches(forLane: (Int, [UInt8]) -> Void, forNode: (UInt32, [UInt8]) -> Void) {
         guard exchange(&self.hasBatches, with: false) else { return }
         for lane in self.forLanes.indices where !self.forLanes[lane].isEmpty {
@@ -208,14 +216,14 @@ package struct ActorLane: ~Copyable {
         self.forNodes.removeAll(keepingCapacity: true)
     }
 
-    /// Hands on what plain clauses have answered to clients.
+    /// Removes the replies that plain clauses have sent to clients, and passes them to `body`.
     package mutating func takeAnswers(_ body: (ClientAnswer) -> Void) {
         guard !self.answers.isEmpty else { return }
         for answer in self.answers { body(answer) }
         self.answers.removeAll(keepingCapacity: true)
     }
 
-    /// Empties the queue, for whoever chooses another order.
+    /// Removes and returns all queued messages, so that the caller can deliver them in a different order.
     package mutating func takeLetters() -> [TransientLetter] {
         var letters: [TransientLetter] = []
         self.forEachRow { letters.append($0.letter) }
@@ -224,6 +232,6 @@ package struct ActorLane: ~Copyable {
         return letters
     }
 
-    /// Of the letters in the queue.
+    /// The total size of the queued messages.
     package var waitingBytes: Int { self.queue.count - self.position + self.arrivals.count }
 }

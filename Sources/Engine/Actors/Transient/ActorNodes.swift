@@ -2,17 +2,17 @@ internal import FluentSyntax
 
 /// The nodes that run the actors of a program.
 package struct ActorNodes: Hashable, Sendable {
-    /// Numbers of those that are up, in ascending order.
+    /// The numbers of the nodes that are up, in ascending order.
     package let up: [UInt32]
 
-    /// What programs call them.
+    /// The node numbers, by the names that programs use.
     let names: [String: UInt32]
 
     package init(up: [UInt32], names: [String: UInt32]) { (self.up, self.names) = (up, names) }
 
-    /// The key of a spawned actor that isn't durable: it ends with its node, so that everybody finds it without asking.
+    /// Returns the key for a spawned transient actor, or nil if the named node is down or no node is up.
     ///
-    /// - Returns: Nil where the node isn't up, or none is.
+    /// The key ends with the node number, so that any node can locate the actor without a lookup.
     func key(_ identifier: String, on name: String?) -> String? {
         guard !self.up.isEmpty else { return nil }
         let drawn = Array(identifier.utf8).withBytes { self.up[Int(ValueCodec.hash($0) % UInt64(self.up.count))] }
@@ -20,7 +20,7 @@ package struct ActorNodes: Hashable, Sendable {
         return "\(identifier)@\(node)"
     }
 
-    /// The node with which such a key ends.
+    /// Returns the node number at the end of a spawned actor's key.
     @inline(__always)
     static func node(in key: Bytes) -> UInt32? {
         var (position, node, factor) = (key.count - 1, 0, 1)
@@ -32,29 +32,31 @@ package struct ActorNodes: Hashable, Sendable {
     }
 }
 
-/// Where the actors are that aren't durable, as one node sees it.
+/// One node's view of where transient actors are placed.
 package struct TransientHomes: Hashable, Sendable {
     package let itself: UInt32
 
-    /// Nil for a process that is alone.
+    /// The nodes of the cluster, or nil for a standalone process.
     package let nodes: ActorNodes?
 
-    /// The node of each share of the actors that are found by their keys; empty where this one has lost touch.
+    /// The owner of each partition of the keyed actors.
+    ///
+    /// The array is empty if this node has lost contact with the cluster.
     private let owners: [UInt32]
 
-    /// Of a process that runs all actors.
+    /// The placement for a process that runs all actors.
     package static let alone = TransientHomes(itself: 1, nodes: nil, owners: [1])
 
     package init(itself: UInt32, nodes: ActorNodes?, owners: [UInt32]) {
         (self.itself, self.nodes, self.owners) = (itself, nodes, owners)
     }
 
-    /// Of a node that doesn't know who has which keys.
+    /// The placement for a node that does not know which node owns which keys.
     package static let unknown = TransientHomes(itself: 0, nodes: ActorNodes(up: [], names: [:]), owners: [])
 
     package func hasKeys(like other: TransientHomes) -> Bool { self.owners == other.owners }
 
-    /// Nil where it is down.
+    /// Returns the node that hosts an actor, or nil if that node is down.
     package func node(of actor: TransientID, _ types: [ActorType]) -> UInt32? {
         actor.withName { self.node(of: $0, isSpawned: types[actor.type].placement == .anywhere) }
     }

@@ -1,39 +1,43 @@
 package import FluentSyntax
 
-/// How far the clause of an actor has come that isn't durable.
+/// The result of running a transient actor's clause until it ends, fails or suspends.
 ///
-/// Indirect: most clauses have none, and that shall be one word.
+/// The enum is indirect so that the usual result, nil, takes only one word.
 package indirect enum ClauseOutcome {
-    /// Its new state is kept already.
+    /// The clause has finished, and its new state is already stored.
     case ended(ClauseDeeds)
 
-    /// Nothing counts that it did since it last waited; `value` is what `catch` would get.
+    /// The clause has failed, and its effects since the last wait are discarded.
+    ///
+    /// `value` is the value that `catch` would receive.
     case failed(EvaluationError, value: [UInt8])
     case waits(ClauseDeeds, for: ClauseWait, WaitingClause)
 }
 
-/// What a clause has done since it began, or last waited, and what is still to be carried out.
+/// The pending effects that a clause has produced since it started or last waited.
 package struct ClauseDeeds {
-    /// Everything but its plain messages to actors that aren't durable, and answers to clients.
+    /// All effects except plain messages to transient actors and replies to clients.
     package let step: ActorStep
 
-    /// Those messages, as a batch.
+    /// The plain messages to transient actors, as a batch.
     package let rows: [UInt8]
     package let answers: [ClientAnswer]
 }
 
-/// What a clause has answered to somebody who is no actor.
+/// A reply from a clause to a client that is not an actor.
 package struct ClientAnswer: Sendable {
     package let question: ActorQuestion
     package let content: [UInt8]
 }
 
-/// What a clause can't go on without.
+/// The condition for which a suspended clause waits.
 package enum ClauseWait {
-    /// `receiver`: Who was asked; nil for an actor that is durable, or of another program.
+    /// The reply to a request.
+    ///
+    /// `receiver` is the actor that was asked, or nil if it is durable or belongs to another program.
     case answer(question: Int64, receiver: TransientID?)
 
-    /// What it has done with exact data is to be committed.
+    /// The commit of the clause's operations on the transactional store.
     case commit(DataWork)
     case external(ExternalCall)
 
@@ -41,38 +45,40 @@ package enum ClauseWait {
     case thread
 }
 
-/// What a clause has waited for.
+/// The event that resumes a suspended clause.
 package enum ClauseNews: Sendable {
     /// The message `(answer QUESTION VALUE)`, or `(failed QUESTION REASON)`.
     case answer([UInt8])
     case committed
 
-    /// Others have changed what it read.
+    /// The commit failed because another writer changed data that the clause had read.
     case conflict
     case failure(String)
     case outcome(CallOutcome)
 }
 
-/// A clause in the middle of its work, with a machine of its own.
+/// A suspended clause, together with the machine that it runs on.
 ///
-/// Isolation: its lane.
+/// Isolation: confined to its shard.
 package final class WaitingClause {
     var machine: Machine<TransientHost>
 
     init(_ machine: consuming Machine<TransientHost>) { self.machine = machine }
 }
 
-/// What is the same for the clauses of a round.
+/// The context shared by all clauses of a round.
 package struct ClauseWorld {
-    /// What `(now)` answers.
+    /// The value that `(now)` returns.
     package var millisecondsSince1970: Int64 = 0
 
-    /// Whether so many messages wait that no more may be sent but answers.
+    /// Whether so many messages are queued that only replies may be sent.
     package var isOverloaded = false
 
     package var hasRoomForTimers = true
 
-    /// Whether the thread has other duties: a clause that takes long, or needs exact data, is left to another one.
+    /// Whether the thread has other duties.
+    ///
+    /// If so, a clause that runs long or needs the transactional store is left to another thread.
     package var isBrief = false
 
     package init() {}

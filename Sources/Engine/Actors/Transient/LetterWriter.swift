@@ -1,15 +1,16 @@
 internal import FluentSyntax
 
-/// Turns what a program sends to its own actors that aren't durable into rows of letters, without an allocation.
+/// An encoder that turns messages for the program's own transient actors into batch rows, without allocating.
 ///
-/// It knows the usual cases only. For all others it answers nil or false, and ``ActorMessage`` says what is to be said.
+/// It handles only the common cases. In all others it returns nil or false, and the caller falls back to
+/// ``ActorMessage``, which also reports errors.
 package struct LetterWriter: ~Copyable {
-    /// Has the texts of ``programName`` and ``types``.
+    /// The storage for the strings in ``programName`` and ``types``.
     private var texts: Arena
     let programName: Value
     let types: [(name: Value, placement: ActorPlacement, isDurable: Bool)]
 
-    /// A batch.
+    /// The batch that is being written.
     var rows = ByteBuffer()
 
     package init(_ types: [ActorType], program: String) {
@@ -19,7 +20,7 @@ package struct LetterWriter: ~Copyable {
         self.texts = texts
     }
 
-    // MARK: Actors as values, which point at this writer's texts
+    // MARK: Actor references, which point into this writer's strings
 
     @inline(__always)
     private func type(called name: Value) -> Int? {
@@ -32,7 +33,9 @@ package struct LetterWriter: ~Copyable {
         ActorReference.value(self.types[type].name, of: self.programName, key: key.has(.nil) ? nil : key, in: &arena)
     }
 
-    /// `(actor TYPE KEY)`; nil where the key isn't in its canonical form for sure, or something is wrong.
+    /// Evaluates `(actor TYPE KEY)`.
+    ///
+    /// Returns nil if the arguments are invalid or the key might not be in canonical form.
     package func reference(_ arguments: UnsafeBufferPointer<Value>, in arena: inout Arena) -> Value? {
         guard let type = self.type(called: unsafe arguments[0]) else { return nil }
         let key = unsafe arguments.count > 1 ? arguments[1] : .nil
@@ -46,7 +49,7 @@ package struct LetterWriter: ~Copyable {
         return fits ? self.reference(type, key, in: &arena) : nil
     }
 
-    /// The type of an actor that this program has in memory.
+    /// Returns the index of the target's type if the target is a transient actor of this program.
     @inline(__always)
     func transientType(of target: ActorReference.Fields) -> Int? {
         guard target.program.isText, Bytes.areEqual(target.program.text, self.programName.text),
@@ -57,7 +60,9 @@ package struct LetterWriter: ~Copyable {
 
     // MARK: Rows
 
-    /// - Returns: False, and nothing is written, where key or content can't be encoded, or are too large.
+    /// Appends a message.
+    ///
+    /// Returns false and writes nothing if the key or content cannot be encoded or is too large.
     @inline(__always)
     mutating func append(_ content: Value, to type: Int, _ key: Value?) -> Bool {
         let start = LetterRow.begin(in: &self.rows)
@@ -77,9 +82,10 @@ package struct LetterWriter: ~Copyable {
         }
     }
 
-    /// The letter of somebody who is no actor; with `asker`, the value of an ``ActorQuestion``, it is a question.
+    /// Encodes a message from a client that is not an actor.
     ///
-    /// - Returns: Its row, which is valid until the next call, and its lane among so many.
+    /// If `asker`, the value of an ``ActorQuestion``, is given, the message is a request. The result is the row, which
+    /// is valid until the next call, and the receiver's shard out of `laneCount`.
     package mutating func row(
         of message: Value,
         to target: Value,

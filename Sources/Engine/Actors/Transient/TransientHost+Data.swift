@@ -1,23 +1,29 @@
 internal import FluentSyntax
 
-/// How far a clause is with what it does to exact data.
+/// The progress of a clause's current transaction on the store.
 struct TransactionProgress {
-    /// Transactions that have begun and not ended; the outermost one is committed.
+    /// The nesting depth of open transactions.
+    ///
+    /// Only the outermost one is committed.
     var depth = 0
     var tryCount = 0
 
-    /// When the first attempt began, and the number that identifies all attempts after it.
+    /// The start time of the first attempt.
+    ///
+    /// `owner` identifies all later attempts.
     var beganAt: Int64 = 0
     var owner: UInt64 = 0
 
-    /// What a call outside of them gives, once it counts.
+    /// The result of a call outside a transaction, which is returned once the call has committed.
     var value = Value.nil
 
-    /// Then a clause is told that others are faster.
+    /// The number of attempts after which the clause receives a conflict error.
     static var triesLimit: Int { 1_000 }
 }
 
-/// Exact data in an actor that isn't durable: each call or transaction counts by itself, and the clause waits for the log.
+/// Store access from a transient actor.
+///
+/// Each call or transaction commits separately, and the clause waits for the log.
 extension TransientHost {
     mutating func performOnData(
         _ builtin: Builtin,
@@ -56,7 +62,9 @@ extension TransientHost {
         return try !self.endTry(at: error.range) { $0.undo() }
     }
 
-    /// - Returns: Whether the try counts; otherwise the next one has begun.
+    /// Ends an attempt.
+    ///
+    /// Returns true if it is final, or false if it conflicted and a retry has started.
     private mutating func endTry(
         at range: SourceRange,
         _ close: (inout DataWork) -> Void
@@ -78,7 +86,7 @@ extension TransientHost {
     }
 
     private mutating func beginWork(at range: SourceRange) throws(EvaluationError) {
-        // Reading may wait for the thread that runs this.
+        // A read could block on the very thread that runs a brief round.
         guard !self.world.isBrief else { throw EvaluationError(.cancelled, at: range) }
         self.useBase()
         self.base.work = self.source.map { DataWork(reading: $0) }
@@ -92,12 +100,12 @@ extension TransientHost {
         )
     }
 
-    /// Suspends the clause, unless the log has nothing to check.
+    /// Suspends the clause until its work commits, unless the log has nothing to check.
     private mutating func commit(at range: SourceRange) throws(EvaluationError) {
         if let work = self.base.work.take(), !work.isEmpty { throw self.suspension(for: .commit(work), at: range) }
     }
 
-    /// Whether what was committed counts; nil where the clause hasn't waited.
+    /// Returns whether the commit succeeded, or nil if the clause has not waited for one.
     private mutating func takeOutcome(at range: SourceRange) throws(EvaluationError) -> Bool? {
         guard let news = self.news.take() else { return nil }
         let tryCount = exchange(&self.transaction.tryCount, with: 0) + 1
@@ -117,9 +125,13 @@ extension TransientHost {
     }
 }
 
-/// Eventually consistent data in a transient actor: a call takes effect at once, and the clause is not suspended.
+/// Access to eventually consistent data from a transient actor.
+///
+/// A call takes effect immediately and does not suspend the clause.
 extension TransientHost {
-    /// Returns nil if the call is not one on an eventually consistent collection.
+    /// Performs a call on an eventually consistent collection.
+    ///
+    /// Returns nil for any other call.
     @inline(__always)
     mutating func performEventual(
         _ builtin: Builtin,

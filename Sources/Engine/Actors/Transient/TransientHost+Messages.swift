@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// `!`, `?` and `await` in an actor that isn't durable.
+/// The implementation of `!`, `?` and `await` for transient actors.
 extension TransientHost {
-    /// The ``ActorQuestion/client`` of what `?` gives here.
+    /// The ``ActorQuestion/client`` of the requests that `?` returns in a transient actor.
     private static var client: Int64 { -2 }
 
     @inline(__always)
@@ -26,7 +26,9 @@ extension TransientHost {
         throw EvaluationError(.host(message: message), at: range)
     }
 
-    /// - Returns: False where ``base`` has to send it, or to say what is wrong.
+    /// Sends a message on the fast path.
+    ///
+    /// Returns false if ``base`` must send it or report the error.
     mutating func send(
         _ message: Value,
         to target: Value,
@@ -63,7 +65,7 @@ extension TransientHost {
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
         try self.checkCount(.send, at: range)
-        // The room behind the letters is at hand.
+        // Use the space after the last row as a scratch buffer.
         let start = self.letters.rows.count
         defer { self.letters.rows.truncate(to: start) }
         guard (try? ValueCodec.encodeNamingFunctions(value, into: &self.letters.rows)) != nil,
@@ -86,7 +88,7 @@ extension TransientHost {
         }
     }
 
-    /// - Returns: The question, for `await`.
+    /// Sends a request and returns the value to pass to `await`.
     mutating func ask(
         _ arguments: UnsafeBufferPointer<Value>,
         at range: SourceRange,
@@ -129,7 +131,9 @@ extension TransientHost {
         }
     }
 
-    /// `await`: it suspends the clause, and is performed again when there are news.
+    /// Implements `await`.
+    ///
+    /// The first call suspends the clause, and the call is repeated when the awaited event arrives.
     mutating func answer(
         to question: Value,
         at range: SourceRange,

@@ -1,47 +1,47 @@
 internal import CoreTypes
 internal import FluentSyntax
 
-/// The world of an actor that isn't durable.
+/// The machine host of a transient actor.
 ///
-/// What most messages do is done here without an allocation: `become`, and messages to other such actors. All else is left to
-/// the host of durable actors.
+/// It performs the most common operations, `become` and sends to other transient actors, without allocating. It
+/// delegates everything else to the host for durable actors.
 struct TransientHost: ~Copyable, MachineHost {
     var base: ActorHost
     var world = ClauseWorld()
     var source: (any DataSource)?
 
-    /// The lane's, which lends them to the clause that runs.
+    /// The shard's random generator and request counter, which are lent to the running clause.
     var random = SplitMix64(seed: 0)
     var lastQuestion: Int64 = 0
 
     let program: String
 
-    /// Its rows are those of the clause that runs.
+    /// The writer that holds the messages sent by the running clause.
     var letters: LetterWriter
 
-    // The clause that runs.
+    // The state of the running clause.
     private(set) var type = 0
     private(set) var key: Bytes
     private var state = Value.nil
 
-    /// Whether each message gets an envelope, which is the slow way.
+    /// Whether each message is wrapped in an envelope, which requires the slow path.
     private(set) var isTraced = false
 
-    /// Empty where it is as it was.
+    /// The encoded new state, or an empty buffer if the state is unchanged.
     private(set) var newState = ByteBuffer()
 
-    /// What it has answered to clients.
+    /// The replies that the clause has sent to clients.
     var answers: [ClientAnswer] = []
     var answerBytes = 0
 
-    /// Letters and answers.
+    /// The number of messages and replies sent.
     var sendCount = 0
 
-    /// Whether ``base`` has done something since the clause began, or last waited.
+    /// Whether ``base`` has been used since the clause started or last waited.
     private(set) var hasUsedBase = false
     private var stops = false
 
-    /// Who was asked the questions that it may still wait for.
+    /// The receivers of the requests that the clause can still await, by request number.
     var questions: [Int64: TransientID?] = [:]
     var wait: ClauseWait?
     var news: ClauseNews?
@@ -51,16 +51,18 @@ struct TransientHost: ~Copyable, MachineHost {
     /// The program's eventually consistent collections that have been opened, by their handles.
     var eventualHandles: [EventualHandle?] = []
 
-    /// Nil in a simulation.
+    /// The environment for external calls, or nil in a simulation.
     var environment: (any ServiceEnvironment)?
     var caller = ServiceCaller()
 
-    /// Nil while the clause of an actor runs.
+    /// The context of the running task, or nil while an actor's clause runs.
     var task: TaskContext?
     private var taskHome: (node: UInt32, lane: Int, laneCount: Int) = (0, 0, 1)
     private var taskKey = ByteBuffer(capacity: 32)
 
-    /// Buffers give back what a clause has needed beyond this.
+    /// The capacity that buffers retain between clauses.
+    ///
+    /// Any excess is freed.
     private static var keptBytes: Int { 64 << 10 }
 
     init(_ actors: CompiledActors, program: String) {
@@ -70,7 +72,9 @@ struct TransientHost: ~Copyable, MachineHost {
         self.key = Value(.string, lasting: "").text
     }
 
-    /// The next call is for this actor; key and state lie in the machine's arena.
+    /// Prepares to run a clause of the given actor.
+    ///
+    /// The key and state must be in the machine's arena.
     @inline(__always)
     mutating func begin(_ type: Int, key: Bytes, state: Value, isTraced: Bool) {
         (self.type, self.key, self.state, self.isTraced) = (type, key, state, isTraced)
@@ -83,7 +87,7 @@ struct TransientHost: ~Copyable, MachineHost {
         if !self.base.namedData.isEmpty { self.base.namedData = [] }
     }
 
-    /// The next call starts a task.
+    /// Prepares to start a task.
     @inline(__always)
     mutating func begin(_ request: TaskRequest, type: Int, home: (node: UInt32, lane: Int, laneCount: Int)) {
         self.taskKey.removeAll()
@@ -97,7 +101,7 @@ struct TransientHost: ~Copyable, MachineHost {
         )
     }
 
-    /// Gives a task the key of a spawned actor that lives in its lane, so that replies are routed to it.
+    /// Gives a task the key of a spawned actor in the task's shard, so that replies are routed to it.
     mutating func addressTask() {
         guard self.key.count == 0, self.task != nil else { return }
         repeat {
@@ -108,7 +112,7 @@ struct TransientHost: ~Copyable, MachineHost {
         self.key = self.taskKey.bytes
     }
 
-    /// Whether the clause has done nothing but to change its state, to write letters and to answer.
+    /// Whether the clause has only changed its state, sent plain messages and replied to clients.
     @inline(__always)
     var isPlain: Bool { !self.hasUsedBase && !self.stops }
 
@@ -127,7 +131,7 @@ struct TransientHost: ~Copyable, MachineHost {
         return self.wait != nil
     }
 
-    /// What makes the machine stop, so that it performs the same instruction again when there are ``news``.
+    /// Returns an error that stops the machine, so that it repeats the current instruction when ``news`` is set.
     mutating func suspension(for wait: ClauseWait, at range: SourceRange) -> EvaluationError {
         self.wait = wait
         return EvaluationError(.cancelled, at: range)
@@ -200,7 +204,7 @@ struct TransientHost: ~Copyable, MachineHost {
         let itself = TransientID(type: self.type, key: self.key.array).address(of: self.program, self.base.actors.types)
         let seed = UInt128(self.random.next()) << 64 | UInt128(self.random.next())
         let moment = ActorMoment(millisecondsSince1970: self.world.millisecondsSince1970, seed: seed)
-        // The clause may have them from before it waited.
+        // Preserve the named collections, which the clause may have obtained before it waited.
         let namedData = self.base.namedData
         self.base.begin(itself, state: self.state, at: moment, mayAct: true)
         self.base.namedData = namedData
@@ -211,7 +215,7 @@ struct TransientHost: ~Copyable, MachineHost {
         guard (try? ValueCodec.encodeNamingFunctions(state, into: &self.newState)) != nil,
             self.newState.count - start <= ActorLimits.valueBytes
         else {
-            // The clause may catch it, and keep the state before.
+            // The clause may catch the error and keep the previous state.
             self.newState.truncate(to: start)
             _ = try state.encodedForActors(by: .become, "the state", at: range)
             return
@@ -219,7 +223,7 @@ struct TransientHost: ~Copyable, MachineHost {
         if start > 0 { self.newState.removeFirst(start) }
     }
 
-    /// Nil where the arena is full.
+    /// Returns the actor's key as a value, or nil if the arena is full.
     @inline(__always)
     func ownKey(in arena: inout Arena) -> Value? {
         self.key.count == 0 ? Value.nil : try? ValueCodec.decode(self.key, in: &arena, text: .borrowed)

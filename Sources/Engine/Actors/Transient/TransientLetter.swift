@@ -1,12 +1,16 @@
-/// An actor that isn't durable, among those of its program.
+/// The identity of a transient actor within its program.
 package struct TransientID: Hashable, Sendable {
-    /// Its place in ``CompiledActors/types``: the same on all nodes, as definitions are only added.
+    /// The index in ``CompiledActors/types``.
+    ///
+    /// It is the same on all nodes, because definitions are only ever appended.
     package let type: Int
 
-    /// As ``ActorAddress/key``; empty where a type has one actor.
+    /// The key, encoded like ``ActorAddress/key``.
+    ///
+    /// It is empty for a singleton.
     package let key: [UInt8]
 
-    /// That of its ``ActorName``: the hashing of the standard library takes a key byte by byte.
+    /// The hash of the actor's ``ActorName``, cached because the standard library hashes a key byte by byte.
     let nameHash: UInt32
 
     package init(type: Int, key: [UInt8]) { self = key.withBytes { Self(key, ActorName(type, $0)) } }
@@ -22,13 +26,15 @@ package struct TransientID: Hashable, Sendable {
 
     package func hash(into hasher: inout Hasher) { hasher.combine(self.nameHash) }
 
-    /// The name is valid inside `body`.
+    /// Calls `body` with the actor's name, which is valid only during the call.
     @inline(__always)
     func withName<Result>(_ body: (ActorName) -> Result) -> Result {
         self.key.withBytes { body(ActorName(self.type, $0, hash: self.nameHash)) }
     }
 
-    /// Nil for an actor that is durable, or of another program.
+    /// Creates an ID from an address.
+    ///
+    /// Returns nil if the actor is durable or belongs to another program.
     package init?(_ address: ActorAddress, of program: String, _ types: [ActorType]) {
         guard let type = types.firstIndex(where: { !$0.isDurable && $0.name == address.type }),
             address.program == program, (address.key?.count ?? 0) <= DataLimits.keyBytes
@@ -40,16 +46,20 @@ package struct TransientID: Hashable, Sendable {
         ActorAddress(program: program, type: types[self.type].name, key: self.key.isEmpty ? nil : self.key)
     }
 
-    /// The lane that runs it, on a node that has so many.
+    /// Returns the shard that runs the actor on a node with `count` shards.
     package func lane(of count: Int) -> Int { self.withName { $0.lane(of: count) } }
 }
 
-/// The same with a key that somebody else keeps: what is looked up for each message.
+/// A ``TransientID`` that borrows its key.
+///
+/// It is used for the lookup of each message's receiver.
 struct ActorName {
     let type: Int
     let key: Bytes
 
-    /// The same on every node: it decides about node and lane.
+    /// The hash that determines the actor's node and shard.
+    ///
+    /// It is the same on every node.
     let hash: UInt32
 
     @inline(__always)
@@ -67,14 +77,14 @@ struct ActorName {
     func lane(of count: Int) -> Int { (Int(self.hash & 0xFFFF) &* count) >> 16 }
 }
 
-/// What is on its way to an actor that isn't durable.
+/// A message or signal in transit to a transient actor.
 package struct TransientLetter: Hashable, Sendable {
     package let receiver: TransientID
 
-    /// That of an ``ActorMessage``, or of a signal.
+    /// The encoded content of an ``ActorMessage`` or of a signal.
     package let content: [UInt8]
 
-    /// Whether it is for whoever runs the actor, and not for its clauses.
+    /// Whether this is a signal for the actor runtime rather than a message for the actor's clauses.
     package let isSignal: Bool
 
     package init(to receiver: TransientID, _ content: [UInt8], isSignal: Bool = false) {
@@ -83,7 +93,9 @@ package struct TransientLetter: Hashable, Sendable {
 
     package var byteCount: Int { LetterRow.headerBytes + self.receiver.key.count + self.content.count }
 
-    /// As lanes and nodes exchange it: a batch is some of these, one after the other.
+    /// The encoding that shards and nodes exchange.
+    ///
+    /// A batch is a concatenation of such rows.
     package var row: [UInt8] {
         var buffer = ByteBuffer(capacity: self.byteCount)
         self.append(to: &buffer)
@@ -97,9 +109,9 @@ package struct TransientLetter: Hashable, Sendable {
         LetterRow.end(at: start, self.receiver.type, self.receiver.key.count, isSignal: self.isSignal, in: &buffer)
     }
 
-    /// Sorts a batch that another node has sent into one for each lane.
+    /// Splits a batch from another node into one batch per shard.
     ///
-    /// - Returns: Nil where it isn't letters for these types.
+    /// Returns nil if it is not a valid batch for these types.
     package static func divide(_ batch: [UInt8], for types: [ActorType], laneCount: Int) -> [[UInt8]]? {
         batch.withBytes { bytes in
             var lanes = Array(repeating: [UInt8](), count: laneCount)
@@ -119,28 +131,28 @@ package struct TransientLetter: Hashable, Sendable {
     }
 }
 
-/// A letter inside a batch.
+/// A message inside a batch.
 ///
-/// | bytes | hold                                                      |
+/// | bytes | content                                                   |
 /// | ----: | --------------------------------------------------------- |
 /// |     4 | ``ActorName/hash``                                        |
 /// |     2 | the type                                                  |
 /// |     2 | the length of the key                                     |
 /// |     4 | the length of the content; the highest bit marks a signal |
 ///
-/// All are little endian. Key and content follow.
+/// All fields are little-endian. The key and the content follow.
 struct LetterRow {
     let name: ActorName
     let content: Bytes
     let isSignal: Bool
 
-    /// All of it.
+    /// The whole row, including the header.
     let bytes: Bytes
 
     static var headerBytes: Int { 12 }
     private static var signalBit: UInt32 { 1 << 31 }
 
-    /// Reads the header only.
+    /// Creates a view of the row at `position`, reading only its header.
     @inline(__always)
     init(at position: Int, of batch: Bytes) {
         let receiver = batch.littleEndian(UInt32.self, at: position &+ 4)
@@ -159,7 +171,9 @@ struct LetterRow {
 
     var letter: TransientLetter { TransientLetter(to: self.name.id, self.content.array, isSignal: self.isSignal) }
 
-    /// Leaves room for a header; key and content are appended next.
+    /// Reserves space for a header and returns its offset.
+    ///
+    /// The caller appends the key and content next.
     @inline(__always)
     static func begin(in buffer: inout ByteBuffer) -> Int {
         let start = buffer.count
@@ -168,7 +182,7 @@ struct LetterRow {
         return start
     }
 
-    /// Fills the header of the last row in.
+    /// Fills in the header of the last row.
     @inline(__always)
     static func end(at start: Int, _ type: Int, _ keyCount: Int, isSignal: Bool, in buffer: inout ByteBuffer) {
         let keyEnd = start + Self.headerBytes + keyCount
@@ -180,7 +194,7 @@ struct LetterRow {
 }
 
 extension [UInt8] {
-    /// The view is valid inside `body`.
+    /// Calls `body` with a view of the bytes, which is valid only during the call.
     @inline(__always)
     func withBytes<Result>(_ body: (Bytes) -> Result) -> Result {
         unsafe self.withUnsafeBufferPointer { buffer in

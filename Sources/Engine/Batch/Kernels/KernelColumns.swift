@@ -1,18 +1,22 @@
 internal import CKernels
 
-/// Slices for each row of a batch: of the block, of a copy of it, or of text built for the batch.
+/// A text column with one slice per row.
+///
+/// The slices point into the block, a copy of the block, or text built for the batch.
 @safe
 struct TextReference {
     let base: UnsafePointer<UInt8>
     let starts: UnsafeMutablePointer<UInt32>
     let lengths: UnsafeMutablePointer<UInt32>
-    /// Whether the slices lie in the block, or in a copy of it that has ASCII where the block has.
+    /// Whether the slices point into the block, or into a copy that is ASCII wherever the block is.
     let isInBlock: Bool
 
-    /// The length of all selected slices, where it is known to be the same.
+    /// The length of every selected slice, if all are known to have the same length.
     var commonLength: Int? = nil
 
-    /// The texts as keys, where that is what the slices lie in: a short key begins with its text.
+    /// The strings as keys, if the slices point into keys.
+    ///
+    /// A short key starts with its text.
     var keys: UnsafeMutablePointer<KeyWords>? = nil
 
     @inline(__always)
@@ -22,9 +26,9 @@ struct TextReference {
 }
 
 extension TextReference {
-    /// The words of a key that is short; nil for a long one.
+    /// Returns the words of a short key, or nil if the key is long.
     ///
-    /// 16 bytes from each slice's beginning can be read.
+    /// It is safe to read 16 bytes from the start of each slice.
     @inline(__always)
     func shortKey(_ row: Int) -> KeyWords? {
         if let keys = unsafe self.keys { return unsafe keys[row] }
@@ -40,7 +44,7 @@ struct IntegerReference {
     let values: UnsafeMutablePointer<Int64>
 }
 
-/// The rows of a batch that are still wanted, in ascending order.
+/// The rows of a batch that are still selected, in ascending order.
 @safe
 struct Selection {
     let rows: UnsafeMutablePointer<UInt32>
@@ -49,13 +53,13 @@ struct Selection {
     @inline(__always)
     subscript(index: Int) -> Int { unsafe Int(self.rows[index]) }
 
-    /// Whether these are the first rows of the batch, all of them.
+    /// Whether the selection is a contiguous prefix of the batch.
     @inline(__always)
     private var isGapless: Bool { self.count == 0 || self[self.count &- 1] == self.count &- 1 }
 
     /// Calls `body` with each row.
     ///
-    /// Where there are no gaps in plain order: loops over columns become wide instructions then.
+    /// A selection without gaps uses a plain counting loop, which lets the compiler vectorise loops over columns.
     @inline(__always)
     func forEach(_ body: (Int) -> Void) {
         if self.isGapless {
@@ -66,9 +70,9 @@ struct Selection {
     }
 }
 
-/// Memory for the columns of one batch, used again for the next.
+/// The memory for the columns of one batch, which is reused for the next batch.
 ///
-/// A column is taken for as long as the batch lasts; there are as many as the plan has steps.
+/// A column stays in use until the batch ends. The pool has as many columns as the plan has steps.
 @safe
 struct ColumnPool: ~Copyable {
     private let rowCount: Int
@@ -110,7 +114,7 @@ struct ColumnPool: ~Copyable {
     }
 }
 
-/// A block in lower or upper case, made when the first slice of it is asked for.
+/// A lower-case or upper-case copy of a block, created when the first slice of it is needed.
 @safe
 struct CaseCopy: ~Copyable {
     private var memory: UnsafeMutablePointer<UInt8>
@@ -129,7 +133,7 @@ struct CaseCopy: ~Copyable {
         self.isMade = false
     }
 
-    /// The copy of a block, with room to read behind it.
+    /// Returns the copy of a block, followed by padding that is safe to read.
     mutating func base(
         of block: UnsafePointer<UInt8>,
         count: Int,

@@ -3,16 +3,16 @@ internal import JobPlan
 
 /// Text computed for each row of a batch.
 indirect enum KernelText: Sendable {
-    /// The piece or line that the row is.
+    /// The row's own text: a line, or a piece of a split line.
     case element
     case bound(Int)
     case constant([UInt8])
     case lower(KernelText)
     case upper(KernelText)
     case trim(KernelText)
-    /// Scalars from `start` up to `end`, or to the text's end.
+    /// The Unicode scalars from `start` up to `end`, or to the end of the text.
     case substring(KernelText, start: Int, end: Int?)
-    /// The parts one behind the other, numbers in decimal.
+    /// The concatenation of the parts, with numbers written in decimal.
     case concatenation([KernelScalar])
 }
 
@@ -20,14 +20,14 @@ indirect enum KernelText: Sendable {
 indirect enum KernelInteger: Sendable {
     case constant(Int64)
     case bound(Int)
-    /// Scalars of a text.
+    /// The number of Unicode scalars in a string.
     case count(KernelText)
     case sum(KernelInteger, KernelInteger)
     case difference(KernelInteger, KernelInteger)
     case product(KernelInteger, KernelInteger)
 }
 
-/// Whether a row goes on.
+/// A predicate that selects rows.
 indirect enum KernelCondition: Sendable {
     enum Order: Sendable {
         case less
@@ -52,33 +52,36 @@ enum KernelScalar: Sendable {
     case integer(KernelInteger)
 }
 
-/// What is done for each row.
+/// An action that is performed for each row.
 indirect enum KernelEffect: Sendable {
     case emit(key: KernelScalar, value: KernelScalar)
     case choose(KernelCondition, then: [KernelEffect], else: [KernelEffect])
-    /// Computes a value once for all effects in it.
+    /// Computes a value once for all nested effects.
     case bind(Int, KernelScalar, [KernelEffect])
 }
 
-/// A map as steps over batches of rows; kernels are per operation and compose.
+/// A map function expressed as steps over batches of rows.
+///
+/// Each operation has its own kernel, and kernels compose.
 struct KernelPlan: Sendable {
-    /// How a block is cut into rows.
+    /// The rule for splitting a block into rows.
     let shape: SplitShape
     let effects: [KernelEffect]
 
-    /// Values bound by ``KernelEffect/bind``.
+    /// The number of values bound by ``KernelEffect/bind``.
     let boundCount: Int
 
-    /// Whether a row may turn out to need the machine: text beyond ASCII, an overflow, an index outside.
+    /// Whether a row may have to fall back to the machine, because of non-ASCII text, an overflow or an index out of
+    /// range.
     let canBail: Bool
 
-    /// Whether it may even where the block is ASCII.
+    /// Whether a row may have to fall back to the machine even if the block is ASCII.
     let canBailInASCII: Bool
 
-    /// - Returns: Nil where the map does something that has no kernel.
+    /// Creates a plan, or returns nil if the map uses an operation that has no kernel.
     init?(_ map: MapFunction, decode: DecodeStep) {
         guard decode.format == .text, let rows = KernelRows(map, decode: decode) else { return nil }
-        // Pieces between runs of separators aren't empty.
+        // Pieces between runs of separators are never empty.
         let hasContent = rows.shape.emptyPieces == .dropped
         var compiler = KernelCompiler(element: rows.element, elementCountMinimum: hasContent ? 1 : 0)
         guard let effects = compiler.effects(rows.body) else { return nil }
@@ -89,10 +92,10 @@ struct KernelPlan: Sendable {
         self.canBailInASCII = compiler.canBailInASCII
     }
 
-    /// How many `emit`s are written in it.
+    /// The number of `emit` forms in the plan.
     var emitCount: Int { self.effects.reduce(0) { $0 + $1.emitCount } }
 
-    /// The constant that is emitted for every row as it is, in the simplest of plans.
+    /// The constant value, if the plan only emits each row unchanged as the key with that value.
     var plainValue: Int64? {
         guard self.effects.count == 1, case .emit(.text(.element), .integer(.constant(let value))) = self.effects[0]
         else { return nil }
@@ -101,7 +104,7 @@ struct KernelPlan: Sendable {
 }
 
 extension KernelText {
-    /// Whether the text lies in the block, and so is ASCII where the block is.
+    /// Whether the text points into the block, and is therefore ASCII if the block is.
     fileprivate var isOfBlock: Bool {
         switch self {
         case .element: true
@@ -121,7 +124,7 @@ extension KernelEffect {
     }
 }
 
-/// What the rows of a block are: pieces of lines, or lines.
+/// A description of the rows of a block, which are either lines or pieces of lines.
 private struct KernelRows {
     let shape: SplitShape
     let element: Variable
@@ -145,7 +148,9 @@ private struct KernelRows {
     }
 }
 
-/// Turns an expression into kernels; anything it doesn't know makes the whole map the machine's.
+/// A compiler from expressions to kernels.
+///
+/// If any expression is unsupported, the whole map runs on the machine.
 private struct KernelCompiler {
     private let element: Variable
     private var bound: [Variable: KernelBinding] = [:]
@@ -153,7 +158,7 @@ private struct KernelCompiler {
     private(set) var canBail = false
     private(set) var canBailInASCII = false
 
-    /// The fewest scalars that a text can have where the compiler is.
+    /// The minimum number of scalars that each string variable is known to have at the current expression.
     private var countMinimums: [Variable: Int]
 
     private enum KernelBinding {
@@ -260,7 +265,7 @@ private struct KernelCompiler {
         return .substring(text, start: Int(start), end: Int(end))
     }
 
-    /// Takes in what holds about the lengths of texts where a condition does.
+    /// Records the minimum string lengths that are implied if `condition` is true.
     private mutating func learn(from condition: Expression) {
         switch condition.kind {
         case .and(let parts):
@@ -301,7 +306,7 @@ private struct KernelCompiler {
         }
     }
 
-    /// A result that doesn't fit is the machine's, whatever the text is.
+    /// Records that a result may overflow, which makes the row fall back to the machine even for ASCII text.
     private mutating func noteOverflow() {
         self.canBail = true
         self.canBailInASCII = true

@@ -1,4 +1,4 @@
-/// `str` of several parts: text built for each row.
+/// The kernel for `str` with several parts, which builds a string for each row.
 extension KernelRunner {
     enum Part {
         case bytes(Bytes)
@@ -6,13 +6,15 @@ extension KernelRunner {
         case integer(IntegerReference)
     }
 
-    /// Rows whose texts may be longer are built one behind the other, so that a few long ones don't make all large.
+    /// The largest fixed stride.
+    ///
+    /// Longer strings are packed one after another, so that a few long rows do not inflate all rows.
     private static let strideBytesLimit = 256
 
-    /// Rows that get all their parts before the next ones do: their room stays in the nearest cache meanwhile.
+    /// The number of rows that are completed together, chosen so that their memory stays in the L1 cache.
     private static let rowsAtOnce = 256
 
-    /// Bytes that are moved in one step, whatever of them is wanted.
+    /// The number of bytes in one wide copy, however many of them are needed.
     private static let stepBytes = 16
 
     mutating func concatenate(_ scalars: [KernelScalar], _ selection: Selection) -> TextReference {
@@ -36,7 +38,7 @@ extension KernelRunner {
         }
     }
 
-    /// The most bytes that a part can have in any row.
+    /// Returns an upper bound on the length of a part in any row, in bytes.
     private static func longest(_ part: Part, _ selection: Selection) -> Int {
         switch part {
         case .bytes(let constant): return constant.count
@@ -51,7 +53,7 @@ extension KernelRunner {
 
     // MARK: Part by part
 
-    /// Every row has the same room: a part is appended to all rows in one loop that knows what it appends.
+    /// Concatenates with a fixed stride per row, so that each part is appended to all rows in one specialised loop.
     private mutating func concatenateByPart(
         _ parts: [Part],
         _ selection: Selection,
@@ -78,7 +80,7 @@ extension KernelRunner {
     private static func append(_ parts: [Part], _ selection: Selection, to target: PartTarget) {
         var index = 0
         while index < parts.count {
-            // A short constant goes with the part before it: its bytes are written whatever else is.
+            // A short constant is merged with the preceding part, because that loop writes the constant's words anyway.
             var constant = ConstantPart()
             if index + 1 < parts.count, case .bytes(let bytes) = parts[index + 1], bytes.count <= Self.stepBytes {
                 constant.append(bytes)
@@ -105,7 +107,7 @@ extension KernelRunner {
         }
     }
 
-    /// Up to 16 bytes that every row gets, in two words.
+    /// A constant of up to 16 bytes that is appended to every row, stored in two words.
     struct ConstantPart {
         var low: UInt64 = 0
         var high: UInt64 = 0
@@ -120,14 +122,16 @@ extension KernelRunner {
         }
     }
 
-    /// The room of some rows, each with so many bytes of it.
+    /// The output memory for a group of rows, with `strideBytes` for each row.
     @safe
     private struct PartTarget {
         let room: UnsafeMutablePointer<UInt8>
         let strideBytes: Int
         let lengths: UnsafeMutablePointer<UInt32>
 
-        /// Calls `write` with each row and where its text ends; it answers how many bytes it has written there.
+        /// Calls `write` with each row and the current end of its text.
+        ///
+        /// `write` returns the number of bytes that it wrote.
         @inline(__always)
         func append(
             _ selection: Selection,
@@ -186,7 +190,9 @@ extension KernelRunner {
 
     // MARK: One part of one row
 
-    /// Short text is moved in one wide step: both sides have room behind them.
+    /// Copies bytes and returns their count.
+    ///
+    /// Short text takes one wide copy, which is safe because both buffers are padded.
     @inline(__always)
     private static func copy(_ bytes: Bytes, to target: UnsafeMutablePointer<UInt8>) -> Int {
         if bytes.count <= Self.stepBytes {
@@ -206,7 +212,7 @@ extension KernelRunner {
     private static func write(_ value: Int64, to target: UnsafeMutablePointer<UInt8>) -> Int {
         let magnitude = UInt64(bitPattern: value)
         guard magnitude < 100 else { return unsafe Self.writeLong(value, to: target) }
-        // One digit or two without a branch, which would be mispredicted for every fifth length of a word.
+        // Write one or two digits without a branch, which would be mispredicted for about one word length in five.
         let tens = (magnitude &* 205) &>> 11
         let hasTwo = (9 &- magnitude) &>> 63
         let digits = 0x3030 &+ tens &+ (magnitude &- tens &* 10) &<< 8
@@ -237,7 +243,7 @@ extension KernelRunner {
     }
 }
 
-/// Memory for text that is built for one batch, used again for the next.
+/// The memory for the strings that are built for one batch, which is reused for the next batch.
 @safe
 struct TextRooms: ~Copyable {
     @unsafe
@@ -249,7 +255,7 @@ struct TextRooms: ~Copyable {
     private var rooms: [Room] = unsafe []
     private var taken = 0
 
-    /// What may be read and written behind a room.
+    /// The padding after each buffer that is safe to read and write.
     private static let slackBytes = 64
 
     deinit {
@@ -260,7 +266,7 @@ struct TextRooms: ~Copyable {
         self.taken = 0
     }
 
-    /// Room for so many bytes, whatever is in them, until the next batch begins.
+    /// Returns a buffer of at least `bytes` bytes with arbitrary contents, which is valid until the next batch starts.
     mutating func take(_ bytes: Int) -> UnsafeMutablePointer<UInt8> {
         if unsafe self.taken == self.rooms.count {
             unsafe self.rooms.append(Self.makeRoom(bytes))

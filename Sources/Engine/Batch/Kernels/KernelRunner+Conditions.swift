@@ -1,4 +1,6 @@
-/// Conditions: a byte for each selected row, 1 where it holds.
+/// The kernels for conditions.
+///
+/// They produce one byte per selected row, which is 1 if the condition is true.
 extension KernelRunner {
     mutating func flags(_ condition: KernelCondition, _ selection: Selection) -> UnsafeMutablePointer<UInt8> {
         switch condition {
@@ -45,7 +47,7 @@ extension KernelRunner {
     ) -> UnsafeMutablePointer<UInt8> {
         let text = self.text(text, selection)
         let flags = unsafe self.pool.takeFlags()
-        // One more byte, so that an empty needle has an address.
+        // Add a byte, so that even an empty needle has an address.
         unsafe (needle + [0]).withUnsafeBufferPointer { bytes in
             let needle = unsafe Bytes(start: bytes.baseAddress.unsafelyUnwrapped, count: needle.count)
             for position in 0..<selection.count {
@@ -72,7 +74,7 @@ extension KernelRunner {
         }
     }
 
-    /// Evaluates the parts in turn, each only for the rows that the ones before left open.
+    /// Evaluates the parts in order, each only for the rows that the earlier parts left undecided.
     private mutating func combine(
         _ parts: [KernelCondition],
         _ selection: Selection,

@@ -1,10 +1,10 @@
 internal import CKernels
 
-/// `str` whose texts are all short: keys are put together in words, without laying their text down first.
+/// The kernel for `str` with short results, which assembles keys directly in machine words.
 ///
-/// A short key begins with its text, so that these are texts as well for whoever asks for them.
+/// A short key starts with its text, so the keys can also be read as strings.
 extension KernelRunner {
-    /// Builds texts of which none has more than `longest` bytes, which is no more than a short key takes.
+    /// Builds strings of at most `longest` bytes, which must not exceed the capacity of a short key.
     mutating func concatenateAsKeys(_ parts: [Part], _ selection: Selection, longest: Int) -> TextReference {
         let room = unsafe self.rooms.take(Self.batchCount * MemoryLayout<KeyWords>.stride)
         let keys = unsafe UnsafeMutableRawPointer(room).assumingMemoryBound(to: KeyWords.self)
@@ -25,14 +25,16 @@ extension KernelRunner {
     }
 }
 
-/// Keys that are being built, and how many bytes each has.
+/// The keys under construction, and the length of each.
 @safe
 private struct KeyTarget {
     let keys: UnsafeMutablePointer<KeyWords>
     let lengths: UnsafeMutablePointer<UInt32>
     let decimals: UnsafeMutablePointer<UInt32>
 
-    /// Gives each row all parts, in loops that know what they append: a part, and the constants behind it.
+    /// Appends all parts to each row.
+    ///
+    /// Each specialised loop appends one part and the constants that follow it.
     func append<Text: KeyText>(_ parts: [KernelRunner.Part], _ selection: Selection, as: Text.Type) {
         var rest = parts[...]
         var isFirst = true
@@ -76,7 +78,8 @@ private struct KeyTarget {
         }
     }
 
-    /// One loop each for rows that are empty yet or not, and for constants that are or aren't.
+    /// Selects one of four specialised loops, depending on whether the rows are still empty and whether there is a
+    /// constant.
     @inline(__always)
     private func append<Text: KeyText>(
         _ constant: Text,
@@ -118,7 +121,7 @@ private struct KeyTarget {
         }
     }
 
-    /// The digits of an integer that is in no table.
+    /// Returns the digits of an integer that is not in the lookup table.
     @inline(never)
     private static func decimal<Text: KeyText>(_ value: Int64) -> (text: Text, count: Int) {
         var bytes: (UInt64, UInt64, UInt64) = (0, 0, 0)
@@ -130,11 +133,15 @@ private struct KeyTarget {
     }
 }
 
-/// The text of a key in a word: eight bytes or sixteen, of which the last one stays free.
+/// The text of a key in an integer of 8 or 16 bytes.
+///
+/// The sixteenth byte is never used for text.
 private protocol KeyText: FixedWidthInteger, UnsignedInteger {
     init(low: UInt64, high: UInt64)
 
-    /// The first `count` of the bytes that may be read from there on.
+    /// Loads the first `count` bytes.
+    ///
+    /// The full width of the integer must be readable at `bytes`.
     init(bytes: UnsafePointer<UInt8>, count: Int)
 
     init(_ key: KeyWords)
@@ -143,7 +150,7 @@ private protocol KeyText: FixedWidthInteger, UnsignedInteger {
 }
 
 extension KeyText {
-    /// What tells a key that it is short text, and how long.
+    /// Returns the tag that marks a key as short text of the given length.
     @inline(__always)
     fileprivate static func tag(_ count: Int) -> UInt64 {
         UInt64(truncatingIfNeeded: Int(KeyKind.shortText) &+ count) &<< 56
@@ -189,10 +196,13 @@ extension UInt128: KeyText {
     }
 }
 
-/// The decimal digits of small numbers, which are most numbers that are counted: looked up rather than divided out.
+/// A lookup table of the decimal digits of small numbers.
+///
+/// Most counts are small, and a lookup is faster than division.
 @safe
 struct ShortDecimals: ~Copyable {
-    /// For each number up to ``count``: its digits in the lower three bytes, how many in the upper one.
+    /// One entry for each number below ``count``, with the digits in the low three bytes and their count in the high
+    /// byte.
     let entries: UnsafeMutablePointer<UInt32>
 
     static let count = 1_000
@@ -216,10 +226,10 @@ struct ShortDecimals: ~Copyable {
 }
 
 extension IntegerReference {
-    /// At most so many digits and a sign has a 64-bit integer.
+    /// The maximum length of a 64-bit integer in decimal, including the sign.
     static let bytesMaximum = 20
 
-    /// At least as many bytes as any of the integers has in decimal.
+    /// Returns an upper bound on the decimal length of the selected integers.
     func longest(_ selection: Selection) -> Int {
         var bits: UInt64 = 0
         selection.forEach { unsafe bits |= UInt64(bitPattern: self.values[$0]) }

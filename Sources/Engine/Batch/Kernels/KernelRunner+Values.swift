@@ -1,4 +1,6 @@
-/// Texts and integers: a column with a value for each selected row.
+/// The kernels for strings and integers.
+///
+/// They produce a column with one value per selected row.
 extension KernelRunner {
     mutating func text(_ text: KernelText, _ selection: Selection) -> TextReference {
         switch text {
@@ -67,9 +69,9 @@ extension KernelRunner {
         return unsafe IntegerReference(values: values)
     }
 
-    // MARK: Texts
+    // MARK: Strings
 
-    /// Columns of slices that are yet to be filled.
+    /// Allocates a column of slices for the caller to fill.
     private mutating func makeSlices(
         base: UnsafePointer<UInt8>,
         isInBlock: Bool
@@ -85,7 +87,9 @@ extension KernelRunner {
         }
     }
 
-    /// Letters of the block are changed once for all its slices; other texts slice by slice.
+    /// Converts case.
+    ///
+    /// The block is converted once for all of its slices, and other text is converted slice by slice.
     private mutating func changeCase(
         _ text: TextReference,
         _ selection: Selection,
@@ -157,7 +161,7 @@ extension KernelRunner {
         return part
     }
 
-    /// Whether all texts have so many bytes or more.
+    /// Returns whether every selected string has at least `count` bytes.
     private func haveLength(_ count: Int, _ text: TextReference, _ selection: Selection) -> Bool {
         if let length = text.commonLength { return length >= count }
         let count = UInt32(truncatingIfNeeded: count)
@@ -166,7 +170,9 @@ extension KernelRunner {
         return !isShorter
     }
 
-    /// Slices of texts that all have these bytes.
+    /// Returns the same byte range of each string.
+    ///
+    /// Every string must be long enough.
     private mutating func slices(
         of text: TextReference,
         from start: Int,
@@ -187,9 +193,9 @@ extension KernelRunner {
         )
     }
 
-    /// Text of its own for each row.
+    /// Builds a new string for each row.
     ///
-    /// The buffer may move while it grows: slices get their base at the end.
+    /// The buffer may move as it grows, so the base address is taken at the end.
     @inline(__always)
     private mutating func build(
         _ selection: Selection,

@@ -1,11 +1,13 @@
 internal import CKernels
 
-/// Runs a ``KernelPlan`` over blocks: cuts rows, computes columns a batch at a time, emits what is left.
+/// An executor that runs a ``KernelPlan`` over blocks.
 ///
-/// Kernels are an optimistic path. A row that needs more than they can do (text beyond ASCII where letters change, an
-/// overflow, an index outside) *bails*: nothing of its record is emitted here, and the machine runs the whole record,
-/// so that values and errors are the machine's. Emits of the record that earlier batches of the same block have made
-/// are left out then: the machine repeats them in the same order.
+/// It splits rows, computes columns batch by batch, and emits the selected rows.
+///
+/// Kernels are an optimistic path. A row that they cannot handle (a case conversion of non-ASCII text, an overflow, an
+/// index out of range) *bails*: the kernels emit nothing more for its record, and the machine runs the whole record, so
+/// that values and errors are the same as without kernels. The machine emits pairs in the same order, so the pairs that
+/// earlier batches of the block emitted for that record are skipped.
 @safe
 struct KernelRunner: ~Copyable {
     let plan: KernelPlan
@@ -18,11 +20,11 @@ struct KernelRunner: ~Copyable {
     var lowered = CaseCopy()
     var raised = CaseCopy()
 
-    /// What texts built for this batch point at.
+    /// The buffers that back the strings built for this batch.
     var texts: [BuiltText] = []
     var rooms = TextRooms()
 
-    /// Where the text of each row's key begins in a column of keys.
+    /// The offset of each row's text in a column of keys.
     let keyStarts: UnsafeMutablePointer<UInt32>
     let decimals = ShortDecimals()
 
@@ -30,15 +32,17 @@ struct KernelRunner: ~Copyable {
     var blockCount = 0
     var blockIsASCII = true
 
-    /// Whether a row of this block may bail: if none can, nobody needs to know which record a row belongs to.
+    /// Whether a row of this block may bail.
+    ///
+    /// If none can, there is no need to track which record each row belongs to.
     private var mayBail = false
 
-    /// Rows of the batch that bailed; 1 where so.
+    /// One flag per row of the batch, which is 1 if the row bailed.
     private let bailed: UnsafeMutablePointer<UInt8>
     private var hasBailed = false
     var emits: [KernelEmit] = []
 
-    /// The record that a batch ended in, how many pairs it has emitted, and whether it bailed.
+    /// The record in which the last batch ended, the number of pairs it has emitted, and whether it bailed.
     private var openRow: UInt32 = .max
     private var openEmits = 0
     private var openHasBailed = false
@@ -84,10 +88,10 @@ struct KernelRunner: ~Copyable {
         unsafe self.scanner.begin(base, count: count, hasCarriageReturns: hasCarriageReturns)
     }
 
-    /// Computes the next batch.
+    /// Computes the next batch, or returns false at the end of the block.
     ///
-    /// - Returns: False when the block has no more. Otherwise ``emits`` tell what to emit and ``bailedRows()`` which
-    ///   records the machine must run.
+    /// Afterwards ``emits`` holds the pairs to emit, and ``takeBailedRecords()`` returns the records that the machine
+    /// must run.
     mutating func nextBatch() -> Bool {
         let rows = unsafe self.mayBail ? self.rows : nil
         guard unsafe self.scanner.fill(&self.element, rows: rows) else { return false }
@@ -102,7 +106,8 @@ struct KernelRunner: ~Copyable {
         return true
     }
 
-    /// Pieces of a record that bailed in an earlier batch are the machine's already.
+    /// Deselects the pieces of a record that bailed in an earlier batch, because the machine has already run that
+    /// record.
     private mutating func leaveOutOpenRecord(_ selection: inout Selection) {
         unsafe self.bailed.update(repeating: 0, count: self.element.count)
         guard self.openHasBailed else { return }
@@ -122,9 +127,10 @@ struct KernelRunner: ~Copyable {
         self.hasBailed = true
     }
 
-    /// The records of this batch that the machine must run, and how many of their first pairs were emitted before.
+    /// Returns the records of this batch that the machine must run, each with the number of pairs that it has already
+    /// emitted.
     ///
-    /// In ascending order. Removes their rows from ``emits``.
+    /// The records are in ascending order. Their rows are removed from ``emits``.
     mutating func takeBailedRecords() -> [(row: UInt32, emitted: Int)] {
         guard self.mayBail else { return [] }
         var records: [(row: UInt32, emitted: Int)] = []
@@ -157,7 +163,7 @@ struct KernelRunner: ~Copyable {
         }
     }
 
-    /// Remembers the record that the batch ended in: its next pieces come in the next batch.
+    /// Remembers the record in which the batch ended, because its remaining pieces are in the next batch.
     private mutating func noteOpenRecord(_ records: [(row: UInt32, emitted: Int)]) {
         guard self.element.count > 0 else { return }
         let last = unsafe self.rows[self.element.count - 1]
@@ -177,7 +183,7 @@ struct KernelRunner: ~Copyable {
     }
 }
 
-/// Text that was built for a batch.
+/// The owner of a buffer of text that was built for a batch.
 final class BuiltText {
     private let buffer: ByteBuffer
 
@@ -186,14 +192,14 @@ final class BuiltText {
     }
 }
 
-/// A value bound for the effects in it.
+/// A column that is bound to a variable for the nested effects.
 enum KernelBound {
     case none
     case text(TextReference)
     case integer(IntegerReference)
 }
 
-/// One `emit` of a batch: for each selected row.
+/// One `emit` form, evaluated for each selected row of a batch.
 struct KernelEmit {
     enum Column {
         case text(TextReference)

@@ -9,7 +9,7 @@ struct MapKernel: ~Copyable {
     private var lineIndex: UInt32 = 0
     private var lineStart = 0
 
-    /// - Returns: Nil where there are none.
+    /// Creates the kernels for a plan, or returns nil if there is no plan.
     init?(_ plan: KernelPlan?, output: borrowing MapOutput) {
         guard let plan else { return nil }
         self.needsUTF8 = plan.shape.needsUTF8
@@ -22,7 +22,9 @@ struct MapKernel: ~Copyable {
         }
     }
 
-    /// Whether kernels see in a block what the machine sees; otherwise the machine must run all of it.
+    /// Returns whether the kernels interpret a block as the machine would.
+    ///
+    /// If not, the machine must run the whole block.
     func accepts(_ base: UnsafePointer<UInt8>, count: Int) -> Bool {
         unsafe !self.needsUTF8 || weir_is_ascii(base, count) != 0 || weir_is_utf8(base, count) != 0
     }
@@ -44,7 +46,7 @@ struct MapKernel: ~Copyable {
 
     /// Computes and emits a batch.
     ///
-    /// - Returns: The records that the machine must run, or nil when the block is done.
+    /// Returns the records that the machine must run, or nil at the end of the block.
     mutating func nextBatch(into output: inout MapOutput) throws(EvaluationError) -> [BailedRecord]? {
         guard self.runner?.nextBatch() == true else { return nil }
         let records = self.runner?.takeBailedRecords() ?? []
@@ -55,9 +57,9 @@ struct MapKernel: ~Copyable {
         return records.map { BailedRecord(range: self.line($0.row), emittedCount: $0.emitted) }
     }
 
-    /// Aggregates a column of text keys at once.
+    /// Aggregates a whole column of text keys.
     ///
-    /// - Returns: False where the pairs must be emitted one by one.
+    /// Returns false if the pairs must be emitted one by one.
     private mutating func emitColumn(_ emit: KernelEmit, into output: inout MapOutput) throws(EvaluationError) -> Bool {
         guard case .text(let keys) = emit.key, case .constant(let value) = emit.value,
             let delta = output.columnDelta(for: value), let slices = self.runner?.slices(keys, emit.selection)
@@ -77,7 +79,9 @@ struct MapKernel: ~Copyable {
         }
     }
 
-    /// Where a line of the block lies, its end included; lines are asked for in ascending order.
+    /// Returns the byte range of a line of the block, including its terminator.
+    ///
+    /// Lines must be requested in ascending order.
     private mutating func line(_ index: UInt32) -> Range<Int> {
         guard let runner = self.runner?.blockBytes else { return 0..<0 }
         var start = self.lineStart
@@ -98,12 +102,14 @@ struct MapKernel: ~Copyable {
     }
 }
 
-/// A record that kernels leave to the machine.
+/// A record that the kernels leave to the machine.
 struct BailedRecord {
-    /// Its line in the block, with the line's end.
+    /// The byte range of its line in the block, including the line terminator.
     let range: Range<Int>
 
-    /// Pairs that kernels have emitted of it: the first ones that the machine will emit again.
+    /// The number of pairs that the kernels have already emitted for the record.
+    ///
+    /// The machine emits these again first.
     let emittedCount: Int
 }
 
@@ -121,7 +127,7 @@ extension KernelEmit.Column {
 extension KernelRunner {
     var blockBytes: Bytes { unsafe Bytes(start: self.block, count: self.blockCount) }
 
-    /// The selected slices of a text, one behind the other.
+    /// Returns the selected slices of a string column, without gaps.
     mutating func slices(_ text: TextReference, _ selection: Selection) -> TextSlices {
         if self.isWhole(selection) {
             return unsafe TextSlices(

@@ -1,14 +1,16 @@
 internal import FluentSyntax
 
-/// A separator that pieces can be cut at by looking at one byte at a time.
+/// A separator that can be found by examining one byte at a time.
 struct SplitShape: Hashable, Sendable {
     let separators: ByteClass
     let emptyPieces: TokenScanner.EmptyPieces
 
-    /// Whether bytes beyond ASCII separate, as for `[^a-z]+`: true of whole scalars only, so the text must be UTF-8.
+    /// Whether non-ASCII bytes are separators, as in `[^a-z]+`.
+    ///
+    /// That is correct only for whole scalars, so the text must be valid UTF-8.
     let needsUTF8: Bool
 
-    /// Whole lines: there is no separator but the line's end.
+    /// The shape for whole lines, in which the line terminator is the only separator.
     static let lines = SplitShape(separators: ByteClass(), emptyPieces: .kept)
 
     private init(separators: ByteClass, emptyPieces: TokenScanner.EmptyPieces) {
@@ -17,11 +19,11 @@ struct SplitShape: Hashable, Sendable {
         self.needsUTF8 = false
     }
 
-    /// - Returns: Nil for a separator that needs more than one byte: a longer string, a real pattern, text beyond ASCII.
+    /// Creates a shape, or returns nil if the separator is a longer string, a more complex pattern or non-ASCII text.
     init?(_ separator: Constant) {
         switch separator {
         case .string(let bytes):
-            // A byte of a longer scalar never equals an ASCII byte, so cutting at bytes cuts at scalars.
+            // No byte of a multi-byte scalar equals an ASCII byte, so splitting at such a byte never splits a scalar.
             guard bytes.count == 1, bytes[0] < 0x80, bytes[0] != UInt8(ascii: "\n"), bytes[0] != UInt8(ascii: "\r")
             else { return nil }
             self.separators = ByteClass(bytes)
@@ -29,10 +31,10 @@ struct SplitShape: Hashable, Sendable {
             self.needsUTF8 = false
         case .regex(let pattern):
             guard let parsed = Self.parse(pattern) else { return nil }
-            // Unrepeated, a scalar of several bytes is one separator, not one for each byte.
+            // Without repetition, a multi-byte scalar must be one separator, not one per byte.
             let hasWideMembers = (0x80...0xFF).contains { parsed.members.contains(UInt8($0)) }
             guard parsed.isRepeated || !hasWideMembers else { return nil }
-            // Where empty pieces count, the carriage return of a line's end must not make one.
+            // If empty pieces are kept, the carriage return of a line terminator must not produce one.
             guard parsed.isRepeated || !parsed.members.contains(UInt8(ascii: "\r")) else { return nil }
             self.separators = parsed.members
             self.emptyPieces = parsed.isRepeated ? .dropped : .keptInside
@@ -42,7 +44,7 @@ struct SplitShape: Hashable, Sendable {
         }
     }
 
-    /// Reads `\s+`, `,`, `[^a-z']+` and their like: one class of bytes, once or repeated.
+    /// Parses a pattern that consists of one byte class, optionally repeated, such as `\s+`, `,` or `[^a-z']+`.
     private static func parse(_ pattern: String) -> (members: ByteClass, isRepeated: Bool)? {
         var parser = ClassParser(bytes: Array(pattern.utf8))
         guard let members = parser.item(), !members.isEmpty else { return nil }
@@ -52,7 +54,9 @@ struct SplitShape: Hashable, Sendable {
     }
 }
 
-/// Reads one character class of a regular expression; anything it doesn't know is left to the regex engine.
+/// A parser for one character class of a regular expression.
+///
+/// Unsupported syntax is left to the regex engine.
 private struct ClassParser {
     private let bytes: [UInt8]
     private var position = 0
@@ -75,7 +79,7 @@ private struct ClassParser {
         return self.bytes[self.position]
     }
 
-    /// A literal, an escape, or a bracketed class.
+    /// Parses a literal, an escape or a bracketed class.
     mutating func item() -> ByteClass? {
         guard let byte = self.next() else { return nil }
         switch byte {
@@ -99,7 +103,7 @@ private struct ClassParser {
         case UInt8(ascii: "n"): return ByteClass([10])
         case UInt8(ascii: "r"): return ByteClass([13])
         default:
-            // Punctuation stands for itself; other letters mean things that bytes can't answer.
+            // Escaped punctuation matches itself. Other escaped letters and digits cannot be matched byte by byte.
             let isAlphanumeric = ByteClass.wordCharacters.contains(byte) && byte != UInt8(ascii: "_")
             return isAlphanumeric || byte >= 0x80 ? nil : ByteClass([byte])
         }
@@ -133,7 +137,7 @@ private struct ClassParser {
 
     private mutating func member(_ byte: UInt8) -> ByteClass? {
         if byte == UInt8(ascii: "\\") { return self.escape() }
-        // `[[:alpha:]]` is the regex engine's.
+        // Leave `[[:alpha:]]` to the regex engine.
         if byte == UInt8(ascii: "[") || byte >= 0x80 { return nil }
         return ByteClass([byte])
     }
@@ -148,7 +152,9 @@ extension ByteClass {
         return members
     }()
 
-    /// All bytes that aren't members; every byte of a scalar beyond ASCII is one of them.
+    /// The class of all bytes that are not members.
+    ///
+    /// It includes every byte of a non-ASCII scalar.
     var complement: ByteClass {
         ByteClass((0...255).filter { !self.contains($0) })
     }

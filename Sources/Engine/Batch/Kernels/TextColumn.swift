@@ -1,4 +1,6 @@
-/// Slices of one run of bytes, lent for a call; 16 bytes from each beginning may be read.
+/// Slices of one buffer, borrowed for the duration of a call.
+///
+/// It is safe to read 16 bytes from the start of each slice.
 @safe
 struct TextSlices {
     let base: UnsafePointer<UInt8>
@@ -6,16 +8,18 @@ struct TextSlices {
     let lengths: UnsafeMutablePointer<UInt32>
     let count: Int
 
-    /// The same texts as keys, where that is how they were made; all are short then.
+    /// The same strings as keys, if they were built as keys.
+    ///
+    /// In that case all of them are short.
     var keys: UnsafePointer<KeyWords>? = nil
 }
 
-/// A batch of slices of one run of bytes: where each begins and how long it is.
+/// A batch of slices of one buffer, stored as start offsets and lengths.
 ///
-/// `base` may be moved to bytes of the same shape, as `lower` does: the slices stay.
+/// The slices remain valid for another buffer with the same layout, such as the copy that `lower` creates.
 @safe
 package struct TextColumn: ~Copyable {
-    /// Rows that fit.
+    /// The maximum number of rows.
     package let capacity: Int
     package var count = 0
     package let starts: UnsafeMutablePointer<UInt32>

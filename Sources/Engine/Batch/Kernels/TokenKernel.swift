@@ -1,14 +1,16 @@
-/// A map that emits every piece of its line with one integer, over whole blocks: the shortest of kernel plans.
+/// The kernel for the simplest plan: a map that emits every piece of each line with a constant integer.
+///
+/// It processes whole blocks.
 @safe
 struct TokenKernel: ~Copyable {
     private var scanner: TokenScanner
     private var tokens = TextColumn(capacity: Self.batchCount)
     private let delta: Int64
 
-    /// Slices that fit the first-level cache together with the table slots they touch.
+    /// The number of slices that fit in the L1 cache together with the table slots that they touch.
     private static let batchCount = 2_048
 
-    /// Makes a kernel; the only column of the aggregation takes `delta` for each piece.
+    /// Creates a kernel that adds `delta` to the aggregation's only column for each piece.
     init(shape: SplitShape, delta: Int64) {
         self.scanner = TokenScanner(separators: shape.separators, emptyPieces: shape.emptyPieces)
         self.delta = delta

@@ -1,17 +1,23 @@
 internal import CKernels
 
-/// Cuts a block into the pieces between separator bytes, a batch at a time.
+/// A scanner that splits a block at separator bytes, one batch at a time.
 ///
-/// Line ends are separators as well, so that a block of many lines is cut in one pass without finding its lines first.
+/// Line terminators are separators too, so a block of many lines is split in one pass without finding its lines first.
 @safe
 struct TokenScanner: ~Copyable {
-    /// What becomes of empty pieces.
+    /// The treatment of empty pieces.
     enum EmptyPieces: Hashable, Sendable {
-        /// A regular expression that matches runs of separators: there are none but at the ends, where they are dropped.
+        /// Empty pieces are dropped.
+        ///
+        /// This is for a regular expression that matches runs of separators, so they occur only at the ends.
         case dropped
-        /// A separator string: every piece counts.
+        /// Every piece is kept.
+        ///
+        /// This is for a separator string.
         case kept
-        /// A regular expression of one separator: kept, but not as the first or last piece of a line.
+        /// Empty pieces are kept, except at the start or end of a line.
+        ///
+        /// This is for a regular expression that matches one separator.
         case keptInside
     }
 
@@ -32,7 +38,7 @@ struct TokenScanner: ~Copyable {
     private var stripsCarriageReturns = false
     private var isFinished = true
 
-    /// Number of rows (lines) closed so far in this block.
+    /// The number of lines completed so far in this block.
     private(set) var row: UInt32 = 0
 
     private static let masksPerCall = 64
@@ -52,9 +58,9 @@ struct TokenScanner: ~Copyable {
         unsafe self.masks.deallocate()
     }
 
-    /// Begins a block of whole lines.
+    /// Starts a block of whole lines.
     ///
-    /// At least 64 bytes behind `count` must be readable.
+    /// At least 64 bytes after `count` must be readable.
     mutating func begin(_ base: UnsafePointer<UInt8>, count: Int, hasCarriageReturns: Bool) {
         unsafe self.base = base
         self.count = count
@@ -70,9 +76,9 @@ struct TokenScanner: ~Copyable {
         self.isFinished = count == 0
     }
 
-    /// Replaces the column by the next pieces; `rows` gets the line of each piece.
+    /// Fills the column with the next pieces, and `rows` with the line of each piece.
     ///
-    /// - Returns: False when the block has no more.
+    /// Returns false at the end of the block.
     mutating func fill(_ column: inout TextColumn, rows: UnsafeMutablePointer<UInt32>?) -> Bool {
         column.count = 0
         if self.isFinished { return false }
@@ -84,7 +90,9 @@ struct TokenScanner: ~Copyable {
         return true
     }
 
-    /// The masks of the next run of blocks; false at the end.
+    /// Computes the masks for the next run of 64-byte chunks.
+    ///
+    /// Returns false at the end of the block.
     @inline(__always)
     private mutating func refill() -> Bool {
         let start = self.firstMaskPosition + self.maskCount * 64
@@ -135,7 +143,7 @@ struct TokenScanner: ~Copyable {
         let limit = column.capacity - 65
         while column.count < limit {
             if self.maskIndex == self.maskCount, !self.refill() {
-                // A block that ends inside a line ends its last piece; one that ends behind a newline has none open.
+                // If the block ends inside a line, close the last piece. After a final newline, no piece is open.
                 if self.lineStart < self.count {
                     unsafe self.close(&column, rows: rows, at: self.count, endsLine: true)
                 }
@@ -163,7 +171,7 @@ struct TokenScanner: ~Copyable {
     ) {
         let start = self.pieceStart
         var length = end &- start
-        // A carriage return belongs to the line's end only where a newline follows it.
+        // A carriage return is part of the line terminator only if a newline follows it.
         if endsLine, self.stripsCarriageReturns, length > 0, end < self.count,
             unsafe self.base[end &- 1] == UInt8(ascii: "\r")
         {

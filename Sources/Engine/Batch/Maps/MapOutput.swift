@@ -3,16 +3,16 @@ package import FluentSyntax
 package import JobPlan
 internal import WireFormat
 
-/// Where a map's pairs go: into tables before a shuffle, whole into a shuffle, or to the sink.
+/// The destination of a map's pairs: a table before the shuffle, the shuffle itself, or the sink.
 package struct MapOutput: ~Copyable {
     package enum Route {
-        /// Aggregated by key, then shipped.
+        /// Pairs are aggregated by key and then shipped.
         case aggregate([IntegerColumn], tableBytes: Int, Routing)
-        /// Combined by key, then shipped as values.
+        /// Pairs are combined by key and then shipped as values.
         case combine(CombineStep, Routing)
-        /// Shipped one by one.
+        /// Pairs are shipped individually.
         case ship(Routing)
-        /// Formatted and written.
+        /// Pairs are formatted and written to the sink.
         case write(RecordFormat, any SinkWriter)
 
         fileprivate var tableBytes: Int {
@@ -23,7 +23,7 @@ package struct MapOutput: ~Copyable {
             }
         }
 
-        /// Gives up what a route that isn't used has opened.
+        /// Releases the resources of a route that will not be used.
         func discard() {
             if case .write(_, let writer) = self { writer.discard() }
         }
@@ -38,7 +38,7 @@ package struct MapOutput: ~Copyable {
 
     private let kind: Kind
 
-    /// What functions reach beside the record.
+    /// The context that functions can access in addition to the record.
     package let surroundings: RecordSurroundings
     private let policy: RecordPolicy
     var pairs = PairBuffer(directLimit: Self.drainCount - 1)
@@ -53,41 +53,49 @@ package struct MapOutput: ~Copyable {
 
     private(set) var parts: [SinkPart] = []
 
-    /// Pairs emitted so far.
+    /// The number of pairs emitted so far.
     package private(set) var pairCount = 0
 
-    /// While positive, pairs are shipped without a look at the table: it didn't make them fewer.
+    /// The number of pairs that still bypass the table, because the table did not reduce the number of pairs.
     private var bypassCount = 0
     private var addedSinceCheck = 0
 
-    /// So many of the pairs have their slots of the table fetched.
+    /// The number of buffered pairs whose table slots have been prefetched.
     private var prefetchedCount = 0
 
-    /// Pairs that a record is about to emit a second time: they are left out.
+    /// The number of pairs to skip, because the current record has already emitted them.
     var repeatedCount = 0 {
         didSet { self.pairs.allowsDirectAppends = self.repeatedCount == 0 }
     }
 
-    /// What made an `emit` impossible: the lambda only sees that it failed.
+    /// The reason why an `emit` failed.
+    ///
+    /// The lambda sees only a generic error.
     private(set) var failure: EngineError?
 
-    /// Bytes of pairs that one record may emit: they wait for its end, here or in the queue behind.
+    /// The maximum size in bytes of the pairs that one record may emit.
+    ///
+    /// They are held until the record ends, here or in the output queue.
     private let recordBytesLimit: Int
 
-    /// Bytes of the queue when the record began, and how many it may add: a table that is emptied on the way counts too.
+    /// The size of the queue when the record started, and the limit on its growth.
+    ///
+    /// A table that is flushed meanwhile is included.
     private var readyBytesBefore = 0
     private let readyBytesLimit: Int
 
-    /// Whether the record emitted more than that, which it may have caught.
+    /// Whether the record exceeded that limit.
+    ///
+    /// The lambda may have caught the error.
     private(set) var hasEmittedTooMuch = false
 
-    /// Bytes of the queue from which on it is handed over before the next record.
+    /// The queue size above which the queue is handed over before the next record.
     private static let fullBytes = 1 << 20
 
-    /// Pairs collected before they are looked up or shipped together.
+    /// The number of pairs that are collected before they are looked up or shipped together.
     private static let drainCount = 128
 
-    /// Distinct keys from which on the table must earn its keep.
+    /// The number of distinct keys from which the table is bypassed unless it reduces the number of pairs enough.
     private static let bypassKeyCount = 1 << 16
     static let batchBytes = 128 << 10
 
@@ -142,10 +150,12 @@ package struct MapOutput: ~Copyable {
         }
     }
 
-    /// Whether the queue wants to be taken before another record comes.
+    /// Whether the queue should be drained before the next record.
     var isFull: Bool { self.rows.readyBytes > Self.fullBytes }
 
-    /// `offset`: of the record; nil: what follows comes from no single one.
+    /// Records the offset of the record that emits the following pairs.
+    ///
+    /// Nil means that they come from no single record.
     @inline(__always)
     mutating func noteRecord(at offset: Int64?) {
         guard let offset else { return self.misfits.end(index: self.pairs.count) }
@@ -158,14 +168,15 @@ package struct MapOutput: ~Copyable {
         self.hasEmittedTooMuch = false
     }
 
-    /// Passes on what was appended, when it is enough to be worth it.
+    /// Passes on the buffered pairs if there are enough of them.
     @inline(__always)
     mutating func commitPairs() throws(EngineError) {
         self.prefetchPairs()
         if self.pairs.count >= Self.drainCount || self.pairs.isHeavy { try self.drainPairs() }
     }
 
-    /// What ``add(_:delta:)`` takes for each key under which `value` is emitted; nil where pairs must be told one by one.
+    /// Returns the delta to pass to ``add(_:delta:)`` for keys that are emitted with `value`, or nil if pairs must be
+    /// emitted one by one.
     func columnDelta(for value: Int64) -> Int64? {
         guard self.kind == .aggregate, self.aggregation.integers.columns.count == 1 else { return nil }
         switch self.aggregation.integers.columns[0] {
@@ -175,7 +186,9 @@ package struct MapOutput: ~Copyable {
         }
     }
 
-    /// Takes slices as keys, `delta` each: what ``columnDelta(for:)`` answered.
+    /// Adds `delta` to each key in the column.
+    ///
+    /// The delta must come from ``columnDelta(for:)``.
     mutating func add(_ column: TextSlices, delta: Int64) {
         self.pairCount &+= column.count
         if self.bypassCount > 0 {
@@ -186,7 +199,9 @@ package struct MapOutput: ~Copyable {
         self.checkTable(added: column.count)
     }
 
-    /// Takes as many of the first rows as fit a table of one column; the others must be emitted one by one.
+    /// Adds as many leading rows as a single-column table can take, and returns their number.
+    ///
+    /// The rest must be emitted one by one.
     mutating func add(_ emit: KernelEmit) -> Int {
         guard self.kind == .aggregate, self.bypassCount <= 0, self.aggregation.integers.columns.count == 1 else {
             return 0
@@ -217,7 +232,7 @@ package struct MapOutput: ~Copyable {
     }
 
     mutating func drainPairs() throws(EngineError) {
-        // A lambda that caught what it couldn't see the reason of doesn't save the job.
+        // The job fails even if the lambda caught the generic error.
         if let failure = self.failure { throw failure }
         self.pairCount &+= self.pairs.count
         switch self.kind {
@@ -229,7 +244,8 @@ package struct MapOutput: ~Copyable {
         self.pairs.removeAll()
     }
 
-    /// Fetches the table's slots of pairs that came since this was last done: until they are added, the map works on more.
+    /// Prefetches the table slots of the pairs that were buffered since the last call, so that the loads overlap with
+    /// the map's work.
     @inline(__always)
     private mutating func prefetchPairs() {
         let count = self.pairs.count
@@ -247,14 +263,16 @@ package struct MapOutput: ~Copyable {
         }
         self.aggregation.add(self.pairs)
         if self.misfits.isWanted {
-            // In columns there are integers alone.
+            // While the aggregation uses columns, all values are integers.
             if self.aggregation.form != .integers { self.misfits.note(self.pairs) }
             self.misfits.forgetPairs()
         }
         self.checkTable(added: self.pairs.count)
     }
 
-    /// Ships the pairs as rows of columns; refuses, shipping none, where a value is no integer.
+    /// Ships the pairs as rows of integer columns.
+    ///
+    /// Returns false and ships nothing if any value is not an integer.
     private mutating func shipIntegers() -> Bool {
         for index in 0..<self.pairs.count where unsafe !self.pairs.values[index].has(.integer) { return false }
         let columns = self.aggregation.integers.columns
@@ -277,7 +295,7 @@ package struct MapOutput: ~Copyable {
         return true
     }
 
-    /// Empties a table that is full, and passes it by for a while if it hardly brought pairs together.
+    /// Flushes the table if it is full, and bypasses it for a while if it merged few pairs.
     private mutating func checkTable(added: Int) {
         self.addedSinceCheck &+= added
         guard self.aggregation.isAboutToGrow || self.aggregation.bytes > self.tableBytesLimit else { return }
@@ -306,7 +324,7 @@ package struct MapOutput: ~Copyable {
         }
     }
 
-    /// Passes on towards the reduce what tables and batches hold.
+    /// Flushes the contents of all tables and batches towards the reduce.
     mutating func passOn() throws(EngineError) {
         try self.drainPairs()
         if self.kind == .aggregate { self.aggregation.drain(into: &self.rows) }
@@ -315,7 +333,7 @@ package struct MapOutput: ~Copyable {
         self.rows.flush()
     }
 
-    /// Passes everything on: at the end of the input.
+    /// Flushes all output at the end of the input.
     mutating func finish() throws(EngineError) {
         try self.passOn()
         if let writer = self.writer {
@@ -332,7 +350,7 @@ package struct MapOutput: ~Copyable {
 
     mutating func takeReady() -> [RoutedBatch] { self.rows.takeReady() }
 
-    /// What has been handed on towards the reduce so far.
+    /// The number of rows and bytes sent towards the reduce so far.
     var shuffled: (rows: Int, bytes: Int) { (self.rows.rowCount, self.rows.queuedBytes) }
 }
 
@@ -356,7 +374,7 @@ extension MapOutput: RecordHost {
         if self.pairs.count >= Self.drainCount || self.pairs.isHeavy { try self.relieve() }
     }
 
-    /// Formats a pair with long text from where it lies.
+    /// Formats a pair with long text directly, without copying it into the buffer.
     private mutating func writeDirectly(_ key: Value, _ value: Value) throws(EvaluationError) {
         do throws(EngineError) {
             try self.drainPairs()
@@ -374,9 +392,9 @@ extension MapOutput: RecordHost {
         }
     }
 
-    /// Makes room in the middle of a record.
+    /// Frees buffer space in the middle of a record.
     ///
-    /// Where a failing record must leave nothing behind, its pairs wait for its end, up to a limit.
+    /// If a failing record must leave no output, its pairs are held until it ends, up to a limit.
     private mutating func relieve() throws(EvaluationError) {
         let nowhere = SourceRange(start: 0, end: 0)
         let isTooMuch =
@@ -403,7 +421,7 @@ extension MapOutput: RecordHost {
 }
 
 extension PairBuffer {
-    /// A key as a value: its text lies in the buffer or `arena`.
+    /// Returns a key as a value, whose text is stored in the buffer or in `arena`.
     func key(_ index: Int, in arena: inout Arena) throws(ValueDecodingError) -> Value {
         let words = unsafe self.keys[index]
         let longKey = unsafe words.isLong ? UnsafeRawPointer(self.longKey(index).start) : nil
@@ -417,7 +435,7 @@ extension PairBuffer {
 }
 
 extension PairFormatter {
-    /// Hands over what was formatted.
+    /// Writes the formatted bytes to `writer`.
     mutating func flush(to writer: any SinkWriter) throws(EngineError) {
         guard self.count > 0 else { return }
         do {

@@ -3,13 +3,14 @@ internal import CKernels
 internal import FluentSyntax
 internal import JobPlan
 
-/// One subtask before a shuffle, or of a job without one: decodes blocks and runs the map over their records.
+/// A subtask that decodes blocks and runs the map over their records, either before a shuffle or in a job without one.
 ///
 /// ## Order of calls
-/// For each split: `beginSplit` where its place matters, `begin` with its blocks in turn, after each of them `step` until
-/// it answers false; then `endSplit`.
-/// After the last split `finish` once. After each call `takeReady` gives the batches that are full. `discard` at any
-/// time instead.
+/// For each split, call `beginSplit` if the split's location matters. Then call `begin` with each block in turn,
+/// followed by `step` until it returns false. Then call `endSplit`.
+///
+/// After the last split, call `finish` once. After any call, `takeReady` returns the batches that are full. Call
+/// `discard` at any time to abort.
 package struct MapStage: ~Copyable {
     private var machine: Machine<MapOutput>
     private let function: MapCall
@@ -26,7 +27,7 @@ package struct MapStage: ~Copyable {
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
     private var examples = RejectedExamples()
 
-    /// Records whose values the aggregates of their keys don't take, as far as they were noted.
+    /// The recorded input records that emitted values which the aggregates cannot accept.
     package private(set) var misfits: [MisfitRecord] = []
     private static let misfitLineBytes = 160
     private static let recordsPerStep = 64
@@ -48,7 +49,7 @@ package struct MapStage: ~Copyable {
         self.deadLetters = deadLetters
     }
 
-    /// Makes lambdas that run long fail when the job is cancelled.
+    /// Makes long-running lambdas fail when the job is cancelled.
     package mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) {
         self.machine.stop(when: isCancelled)
     }
@@ -62,19 +63,19 @@ package struct MapStage: ~Copyable {
         return figures
     }
 
-    /// The part of the output that this subtask wrote, where there is no shuffle.
+    /// The output parts that this subtask wrote, if the job has no shuffle.
     package var parts: [SinkPart] { self.machine.host.parts }
 
     /// The part of the dead-letter sink that this subtask wrote.
     package var deadLetterPartsWritten: [SinkPart] { self.deadLetterParts }
 
-    /// Blocks of another split follow.
+    /// Starts a new split.
     package mutating func beginSplit(at place: SplitPlace?) {
         self.decoder.setPlace(place)
         self.machine.host.surroundings.begin(nil, reader: nil, origin: SplitOrigin(sourceName: "", place: place))
     }
 
-    /// Takes a block, which must stay as it is until ``step()`` answers false.
+    /// Starts a block, which must remain unchanged until ``step()`` returns false.
     package mutating func begin(_ block: SourceBlock, of split: Split) {
         self.runsKernels = false
         let base = unsafe UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
@@ -93,9 +94,9 @@ package struct MapStage: ~Copyable {
         self.decoder.begin(block, of: split)
     }
 
-    /// Works on the block for a while: few enough records that a cancellation isn't kept waiting.
+    /// Processes a few records of the block, so that cancellation is noticed promptly.
     ///
-    /// - Returns: False when the block is done.
+    /// Returns false at the end of the block.
     package mutating func step() throws(EngineError) -> Bool {
         if self.runsKernels {
             for _ in 0..<Self.batchesPerStep {
@@ -116,7 +117,7 @@ package struct MapStage: ~Copyable {
         return true
     }
 
-    /// Says which records emitted what will make their keys fail, as long as they are at hand.
+    /// Records the input lines that emitted values which will make their keys fail, while the block is still available.
     private mutating func noteMisfits() throws(EngineError) {
         guard self.machine.host.misfits.isWanted else { return }
         try self.machine.host.drainPairs()
@@ -132,9 +133,9 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Runs the kernels over a batch, and the machine over the records that they leave to it.
+    /// Runs the kernels over a batch, and the machine over the records that bailed.
     ///
-    /// - Returns: False when the block is done.
+    /// Returns false at the end of the block.
     private mutating func runKernels() throws(EngineError) -> Bool {
         let records: [BailedRecord]?
         do {
@@ -149,17 +150,17 @@ package struct MapStage: ~Copyable {
             self.decoder.seek(to: record.range.lowerBound)
             self.machine.host.repeatedCount = record.emittedCount
             _ = try self.nextRecord()
-            // Counted with the lines of the block.
+            // The record was already counted with the lines of the block.
             self.recordCount &-= 1
             self.machine.host.repeatedCount = 0
         }
-        // What kernels emit isn't told by record.
+        // Pairs from kernels are not attributed to individual records.
         if !records.isEmpty { self.machine.host.noteRecord(at: nil) }
         if self.kernel != nil { try self.machine.host.commitPairs() }
         return true
     }
 
-    /// The split's last block was processed.
+    /// Finishes the split after its last block has been processed.
     package mutating func endSplit() throws(EngineError) {
         self.decoder.endResource()
         while try self.nextRecord() {}
@@ -168,7 +169,7 @@ package struct MapStage: ~Copyable {
 
     /// Decodes a record and runs the map over it.
     ///
-    /// - Returns: False when the block has no more.
+    /// Returns false at the end of the block.
     private mutating func nextRecord() throws(EngineError) -> Bool {
         self.machine.beginRecord()
         self.machine.host.beginRecord()
@@ -209,7 +210,9 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Up to three fields need no array.
+    /// Calls the map with the record's fields.
+    ///
+    /// Up to three fields are passed without an array.
     @inline(__always)
     private mutating func callFields(_ function: FunctionIndex, takesKey: Bool) throws(EvaluationError) {
         if takesKey {
@@ -234,7 +237,7 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Takes back what the record emitted, and stops or goes on as the policy says.
+    /// Retracts the pairs that the record emitted, and then fails or continues according to the error policy.
     private mutating func reject(
         _ mark: PairBuffer.Mark,
         reason: String,
@@ -259,7 +262,7 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Passes on what is still held back: the splits that were read so far are done with.
+    /// Flushes all buffered output, which completes the splits read so far.
     package mutating func flush() throws(EngineError) { try self.machine.host.passOn() }
 
     package mutating func finish() throws(EngineError) {
@@ -272,7 +275,7 @@ package struct MapStage: ~Copyable {
         }
     }
 
-    /// Gives up: what was written is removed.
+    /// Aborts the stage and removes the output that it has written.
     package mutating func discard() {
         self.machine.host.discard()
         self.deadLetters?.discard()
@@ -281,21 +284,23 @@ package struct MapStage: ~Copyable {
     package mutating func takeReady() -> [RoutedBatch] { self.machine.host.takeReady() }
 }
 
-/// How the map is called.
+/// The calling convention of the map function.
 enum MapCall {
     case record(FunctionIndex)
     case keyAndRecord(FunctionIndex)
-    /// With the fields of the record; `whole` for a record that has none.
+    /// The function takes the record's fields.
+    ///
+    /// `whole` is called for a record that has no fields.
     case fields(FunctionIndex, whole: FunctionIndex, takesKey: Bool)
 }
 
-/// What a map has done so far.
+/// The metrics of a map subtask.
 package struct MapFigures: Hashable, Sendable {
     package var records = 0
     package var pairs = 0
     package var rejected = 0
 
-    /// Rows that went on towards the reduce, and bytes of their batches.
+    /// The number of rows sent towards the reduce, and the size of their batches in bytes.
     package var shuffledRows = 0
     package var shuffledBytes = 0
 

@@ -1,36 +1,38 @@
 internal import FluentSyntax
 internal import WireFormat
 
-/// Emitted pairs that wait to be aggregated or shipped together.
+/// A buffer of emitted pairs that wait to be aggregated or shipped together.
 ///
-/// A pair holds nothing that lies in an arena or input block: short keys and scalar values are inline, anything else is
-/// encoded in `bytes`. Pairs of a record that fails are taken back with ``truncate(to:)``.
+/// A pair never points into an arena or an input block: short keys and scalar values are inline, and everything else is
+/// encoded in `bytes`. The pairs of a failed record are retracted with ``truncate(to:)``.
 ///
-/// A pair with long text (``largeTextBytes``) is laid out at once as the row that is shipped, so that its bytes aren't
-/// copied a second time.
+/// A pair with long text (``largeTextBytes``) is laid out directly as the row that is shipped, so that its bytes are
+/// not copied twice.
 @safe
 struct PairBuffer: ~Copyable {
-    /// Where a buffer stood: what ``truncate(to:)`` goes back to.
+    /// A position in the buffer, to which ``truncate(to:)`` rolls back.
     struct Mark {
         let count: Int
         let bytes: Int
         let largeRows: Int
     }
 
-    /// A row of its own, and the pair that it is.
+    /// A large pair that is stored as its own row, and the index of that pair.
     private struct LargeRow {
         let index: Int
         let batch: RecordBatch
     }
 
-    /// What ``PairCursor`` tells: where the next pair belongs.
+    /// The cursor that points to where the next pair is written.
     let cursor: UnsafeMutablePointer<PairCursor>
     private var capacity: Int
     private let directLimit: Int
 
-    /// Scalars as they are; other values with their tag, the offset of their encoding in `bytes`, and its length.
+    /// The values.
     ///
-    /// An offset with ``largeRowFlag`` is the position of a large row instead.
+    /// A scalar is stored inline, and any other value as its tag and the offset and length of its encoding in `bytes`.
+    ///
+    /// An offset that has ``largeRowFlag`` set is the index of a large row instead.
     var values: UnsafeMutablePointer<Value> { unsafe self.cursor.pointee.values }
     var keys: UnsafeMutablePointer<KeyWords> { unsafe self.cursor.pointee.keys }
 
@@ -39,21 +41,23 @@ struct PairBuffer: ~Copyable {
         nonmutating set { unsafe self.cursor.pointee.count = newValue }
     }
 
-    /// Offset in `bytes` of a key that is long; below zero the complement of the position of a large row.
+    /// The offset in `bytes` of each long key.
+    ///
+    /// A negative offset is the bitwise complement of the index of a large row.
     private(set) var keyOffsets: UnsafeMutablePointer<Int>
     private(set) var bytes = ByteBuffer(capacity: 4_096)
     private var largeRows: [LargeRow] = []
     private var largeBytes = 0
 
-    /// Whether so many bytes are held that the pairs are passed on before there are many of them.
+    /// Whether the buffer holds enough bytes that it should be drained even though it has few pairs.
     private(set) var isHeavy = false
 
-    /// Text of more bytes makes its pair a large row.
+    /// The text length above which a pair is stored as a large row.
     static let largeTextBytes = 128 << 10
     private static let heavyBytes = 1 << 20
     private static let largeRowFlag: UInt64 = 1 << 63
 
-    /// A buffer to which up to `directLimit` pairs may be added through ``cursor``.
+    /// Creates a buffer to which up to `directLimit` pairs may be added through ``cursor``.
     init(capacity: Int = 256, directLimit: Int = 0) {
         self.capacity = capacity
         self.directLimit = directLimit
@@ -79,7 +83,7 @@ struct PairBuffer: ~Copyable {
 
     var mark: Mark { Mark(count: self.count, bytes: self.bytes.count, largeRows: self.largeRows.count) }
 
-    /// Bytes held, for the limit of a record whose pairs must wait for its end.
+    /// The number of bytes held, which is checked against the limit for a record whose pairs are held until it ends.
     var heldBytes: Int { self.count * 40 + self.bytes.count + self.largeBytes }
 
     @inline(__always)
@@ -113,13 +117,17 @@ struct PairBuffer: ~Copyable {
         self.count &+= 1
     }
 
-    /// Whether a value needs no more than a place in the buffer, and can't be refused.
+    /// Returns whether a value is a scalar or a string that is not large.
+    ///
+    /// Appending such a value cannot fail.
     @inline(__always)
     static func isPlain(_ value: Value) -> Bool {
         value.isScalar || (value.has(.string) && value.count <= Self.largeTextBytes)
     }
 
-    /// Appends a pair of an integer or text and a value, both of which are plain.
+    /// Appends a pair with an integer or text key.
+    ///
+    /// Both key and value must be plain.
     @inline(__always)
     mutating func appendPlain(key: Value, value: Value) {
         let words: KeyWords
@@ -129,7 +137,7 @@ struct PairBuffer: ~Copyable {
             let text = key.text
             words = unsafe KeyWords(text.start, count: text.count, isText: true)
         }
-        // Before anything is written: the buffer may grow.
+        // Append the value first, because that may grow the buffer.
         self.appendPlain(value)
         let index = self.count &- 1
         unsafe self.keys[index] = words
@@ -139,7 +147,7 @@ struct PairBuffer: ~Copyable {
         if self.bytes.count > Self.heavyBytes { self.isHeavy = true }
     }
 
-    /// Appends a plain value, whose key nobody asks for.
+    /// Appends a plain value whose key is never read.
     @inline(__always)
     mutating func appendPlain(_ value: Value) {
         if self.count == self.capacity { self.grow() }
@@ -158,7 +166,7 @@ struct PairBuffer: ~Copyable {
     @inline(__always)
     static func isLarge(_ value: Value) -> Bool { value.has(.string) && value.count > Self.largeTextBytes }
 
-    /// Appends a pair as a row of its own.
+    /// Appends a pair as its own row.
     @inline(never)
     private mutating func appendLarge(
         _ words: KeyWords,
@@ -200,7 +208,9 @@ struct PairBuffer: ~Copyable {
         self.count &+= 1
     }
 
-    /// The pair as a batch of its own where it is a large one: to be handed on, not changed.
+    /// Returns the batch that holds a large pair, or nil for any other pair.
+    ///
+    /// The batch may be passed on but not modified.
     func largeBatch(_ index: Int) -> RecordBatch? {
         self.largeRows.isEmpty ? nil : self.largeRows.first { $0.index == index }?.batch
     }
@@ -234,7 +244,7 @@ struct PairBuffer: ~Copyable {
         return Value(value.tag, bits: UInt64(offset), count: self.bytes.count - offset)
     }
 
-    /// The encoding of a pair's value that isn't a scalar.
+    /// Returns the encoding of a non-scalar value in the buffer.
     func encoding(of value: Value) -> Bytes {
         if value.bits & Self.largeRowFlag != 0 {
             let row = unsafe RecordRow(self.largeRows[Int(value.bits & ~Self.largeRowFlag)].batch.base)
@@ -290,7 +300,7 @@ struct PairBuffer: ~Copyable {
 }
 
 extension ValueWalkError {
-    /// Why a value can't leave a lambda through `operation`.
+    /// Returns the error code that explains why a value cannot be passed out of a lambda through `operation`.
     func code(operation: String, expected: String) -> EvaluationError.Code {
         switch self {
         case .notStorable(let tag): .typeMismatch(operation: operation, expected: expected, found: tag.typeName)

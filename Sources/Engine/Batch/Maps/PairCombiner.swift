@@ -1,14 +1,14 @@
 internal import JobPlan
 internal import WireFormat
 
-/// Makes pairs fewer before the shuffle.
+/// A combiner that reduces the number of pairs before the shuffle.
 ///
-/// Whatever is added is shipped in the end, combined or as it is, as rows of the form `.value`.
+/// Every pair that is added is eventually shipped, combined or unchanged, as a row of the form `.value`.
 protocol PairCombiner: AnyObject {
-    /// Takes all pairs of a buffer, and ships what doesn't fit any longer.
+    /// Adds all pairs of a buffer, and ships those that no longer fit in memory.
     func add(_ pairs: borrowing PairBuffer, into rows: inout RowOutput) throws(EngineError)
 
-    /// Ships what is left.
+    /// Ships all remaining pairs.
     func finish(into rows: inout RowOutput) throws(EngineError)
 }
 
@@ -21,9 +21,9 @@ extension CombineStep {
     }
 }
 
-/// Combines by sum, minimum or maximum in tables of aggregates, as pairs come.
+/// A combiner that computes sums, minimums or maximums in aggregation tables as pairs arrive.
 ///
-/// Numbers and strings have a table each; values of other types are shipped as they are.
+/// Numbers and strings have separate tables. Values of other types are shipped unchanged.
 final class AggregateCombiner: PairCombiner {
     private let kind: AggregateKind
     private var numbers: CombineTable
@@ -31,7 +31,7 @@ final class AggregateCombiner: PairCombiner {
 
     init(_ kind: AggregateKind, tableBytes: Int) {
         self.kind = kind
-        // Only extremes need the second table.
+        // Only minimum and maximum need the second table.
         let bytesLimit = kind == .sum ? tableBytes : tableBytes / 2
         self.numbers = CombineTable(kind, bytesLimit: bytesLimit)
         self.texts = kind == .sum ? nil : CombineTable(kind, bytesLimit: bytesLimit)
@@ -64,7 +64,9 @@ final class AggregateCombiner: PairCombiner {
     }
 }
 
-/// The aggregates of one type of values, which are shipped as values.
+/// A table of aggregates over values of one type.
+///
+/// The aggregates are shipped as values.
 private struct CombineTable: ~Copyable {
     private let kind: AggregateKind
     private let bytesLimit: Int
@@ -72,10 +74,10 @@ private struct CombineTable: ~Copyable {
     private var standIns = EncodedValues()
     private var addedCount = 0
 
-    /// While positive, pairs are shipped without a look at the table: it didn't make them fewer.
+    /// The number of pairs that still bypass the table, because the table did not reduce the number of pairs.
     private var bypassCount = 0
 
-    /// Distinct keys from which on the table must earn its keep.
+    /// The number of distinct keys from which the table is bypassed unless it reduces the number of pairs enough.
     private static let bypassKeyCount = 1 << 16
 
     init(_ kind: AggregateKind, bytesLimit: Int) {
@@ -111,28 +113,32 @@ private struct CombineTable: ~Copyable {
     }
 }
 
-/// Collects the values of each key, and lets a function combine them when the room for them is used up.
+/// A combiner that collects the values of each key and calls a function to combine them when its memory is full.
 ///
-/// Memory: the collected values, and while they are combined the results beside them: together within `tableBytes`, or
-/// 1 MiB where that is less, but for single values that are larger.
+/// Memory: the collected values and, while they are being combined, the results. Together they stay within `tableBytes`
+/// or 1 MiB, whichever is larger, unless a single value exceeds that.
 final class BufferedCombiner: PairCombiner {
     private var table = GroupTable()
     private var combiner: GroupCombiner
     private let bytesLimit: Int
 
-    /// Bytes of the table at which it is combined; grows where keys are many.
+    /// The table size at which values are combined.
+    ///
+    /// It grows if there are many keys.
     private var combineBytes: Int
     private let combineBytesLimit: Int
     private var valueCount = 0
     private var encoding = ByteBuffer()
 
-    /// While positive, pairs are shipped as they are: combining didn't make them fewer.
+    /// The number of pairs that are still shipped unchanged, because combining did not reduce the number of pairs.
     private var bypassCount = 0
 
-    /// What a processor's second-level cache may hold.
+    /// The initial threshold, which is about the size of an L2 cache.
     private static let combineBytesInitial = 2 << 20
 
-    /// Less isn't worth its while: an empty table takes more than half of it.
+    /// The smallest useful threshold.
+    ///
+    /// An empty table already takes more than half of it.
     private static let combineBytesMinimum = 512 << 10
 
     init(_ combiner: consuming GroupCombiner, tableBytes: Int) {
@@ -163,7 +169,7 @@ final class BufferedCombiner: PairCombiner {
         self.shipAll(into: &rows)
     }
 
-    /// Combines what the table holds, and empties it where that didn't help.
+    /// Combines the values in the table, and ships them all if that did not free enough memory.
     private func relieve(into rows: inout RowOutput) throws(EngineError) {
         let before = self.valueCount
         try self.combineAll(into: &rows)
@@ -176,7 +182,9 @@ final class BufferedCombiner: PairCombiner {
         self.shipAll(into: &rows)
     }
 
-    /// Leaves one value for each key; those on which the function failed are shipped.
+    /// Reduces each key to one value.
+    ///
+    /// If the function fails for a key, its values are shipped unchanged.
     private func combineAll(into rows: inout RowOutput) throws(EngineError) {
         var combined = GroupTable()
         var count = 0
@@ -221,7 +229,7 @@ extension RowOutput {
         unsafe target.copyMemory(from: value.start, byteCount: value.count)
     }
 
-    /// Adds a row for each of these pairs.
+    /// Adds a row for each pair in `range`.
     mutating func ship(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         var encoding = ByteBuffer()
         for index in range {
@@ -245,7 +253,7 @@ extension RowOutput {
 }
 
 extension PairBuffer {
-    /// The encoding of a pair's value, in this buffer or in `scratch`.
+    /// Returns the encoding of a pair's value, which is stored in this buffer or in `scratch`.
     func encodedValue(_ index: Int, _ scratch: inout ByteBuffer) -> Bytes {
         let value = unsafe self.values[index]
         guard value.isScalar else { return self.encoding(of: value) }

@@ -1,7 +1,9 @@
 package import ConnectorKit
 package import JobPlan
 
-/// Writes the partitions of one subtask, one after the other in ascending order, each into a part of its own.
+/// A writer for the partitions of one subtask.
+///
+/// It writes them in ascending order, each to its own output part.
 package struct PartitionWriter: ~Copyable {
     private let sink: any Sink
     private let attempt: Int
@@ -10,7 +12,7 @@ package struct PartitionWriter: ~Copyable {
     private var writer: (any SinkWriter)?
     private var partition: Int
 
-    /// Parts of the partitions that are complete.
+    /// The output parts of the completed partitions.
     package private(set) var parts: [SinkPart] = []
     package private(set) var pairCount = 0
 
@@ -30,7 +32,7 @@ package struct PartitionWriter: ~Copyable {
         self.formatter = PairFormatter(format: format, warnings: warnings)
     }
 
-    /// Goes on to `partition`: those before it are complete.
+    /// Advances to `partition`, completing all earlier partitions.
     mutating func move(to partition: Int) throws(EngineError) {
         while self.partition < partition { try self.completePartition() }
     }
@@ -46,7 +48,7 @@ package struct PartitionWriter: ~Copyable {
         if self.formatter.count >= Self.flushBytes { try self.flush() }
     }
 
-    /// Completes every partition that is left.
+    /// Completes all remaining partitions.
     mutating func finish() throws(EngineError) {
         try self.move(to: self.last)
     }
@@ -83,7 +85,7 @@ package struct PartitionWriter: ~Copyable {
         self.partition += 1
     }
 
-    /// Gives up the partition that is being written.
+    /// Discards the partition that is being written.
     mutating func discard() {
         self.writer?.discard()
         self.writer = nil

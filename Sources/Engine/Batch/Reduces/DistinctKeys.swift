@@ -1,8 +1,9 @@
 internal import ConnectorKit
 internal import WireFormat
 
-/// Counts different keys, of which there may be more than fit in memory: by the table of a shuffle's receiving end, which
-/// spills sorted runs.
+/// A counter of distinct keys that may not fit in memory.
+///
+/// It uses ``ReduceTables``, which spills sorted runs.
 struct DistinctKeys: ~Copyable {
     private static let routing = Routing(keyGroupCount: 1, partitionCount: 1, subtaskCount: 1)
     private static let batchBytes = 128 << 10
@@ -10,7 +11,7 @@ struct DistinctKeys: ~Copyable {
     private var tables: ReduceTables
     private let batch = RecordBatch(form: .integers, capacity: Self.batchBytes)
 
-    /// Keys of more than `bytesLimit` bytes are spilled.
+    /// Creates a counter that spills once its keys take more than `bytesLimit` bytes.
     init(bytesLimit: Int, store: any SpillStore) {
         self.tables = ReduceTables(
             kind: .aggregates([.count]),
@@ -39,7 +40,9 @@ struct DistinctKeys: ~Copyable {
         self.batch.removeAll()
     }
 
-    /// How many there were; none can be inserted after that.
+    /// Returns the number of distinct keys.
+    ///
+    /// No key may be inserted afterwards.
     mutating func count() throws(EngineError) -> Int64 {
         try self.pass()
         try self.tables.finish()

@@ -1,13 +1,13 @@
 internal import JobPlan
 
-/// Some encoded values, one behind the other.
+/// A list of encoded values, stored contiguously.
 struct EncodedValues: ~Copyable {
     private var buffer = ByteBuffer()
     private var ends: [Int] = []
 
     var count: Int { self.ends.count }
 
-    /// Valid until the next change.
+    /// Returns the encoding at `index`, which is valid until the next mutation.
     subscript(index: Int) -> Bytes {
         self.buffer.slice(index == 0 ? 0 : self.ends[index - 1], self.ends[index])
     }
@@ -17,7 +17,9 @@ struct EncodedValues: ~Copyable {
         self.ends.append(self.buffer.count)
     }
 
-    /// Appends a number or text: the encoder refuses none of them.
+    /// Appends a number or a string.
+    ///
+    /// Encoding these cannot fail.
     mutating func append(simple value: Value) {
         try? ValueCodec.encode(value, into: &self.buffer)
         self.ends.append(self.buffer.count)
@@ -30,13 +32,14 @@ struct EncodedValues: ~Copyable {
 }
 
 extension AggregateState {
-    /// Appends values over which the aggregate comes to what it comes to over all values that the state has seen.
+    /// Appends stand-in values whose aggregate equals the aggregate of all values that the state has seen.
     ///
-    /// One as a rule. A sum beyond 64 bits takes several integers, never more than were added; one of floats takes a
-    /// second float where rounding to one would lose digits, and a third value for the integers among them. Of integers
-    /// beyond 64 bits the stand-ins are some too, so that the sum of all may be one.
+    /// Usually there is one stand-in. A sum that exceeds 64 bits takes several integers, but never more than were
+    /// added. A sum of floats takes a second float if rounding to one would lose digits, and a third value for any
+    /// integers among them. If the inputs included integers wider than 64 bits, so do the stand-ins, so that the final
+    /// sum may be that wide too.
     ///
-    /// - Precondition: The kind is sum, min or max, and it takes all values that were added.
+    /// - Precondition: The kind is sum, min or max, and it accepts all values that were added.
     func appendStandIns(for kind: AggregateKind, to values: inout EncodedValues) {
         switch kind {
         case .sum: self.appendSums(to: &values)
@@ -69,7 +72,7 @@ extension AggregateState {
     }
 
     private static func appendLong(_ sum: Int128, to values: inout EncodedValues) {
-        // Two that make up a short one, which alone wouldn't show that there were long ones.
+        // Write a 64-bit sum as two long integers. A single value would hide that the inputs included long integers.
         let isShort = Int64(exactly: sum) != nil
         let offset: Int128 = isShort ? 1 << 70 : 0
         for part in isShort ? [sum + offset, -offset] : [sum] {

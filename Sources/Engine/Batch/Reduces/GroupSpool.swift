@@ -1,8 +1,10 @@
 internal import ConnectorKit
 
-/// Keeps the values of one merged group for a second look: in memory while they are few, on disk beyond that.
+/// A spool that keeps the values of one merged group so that they can be read again.
 ///
-/// Memory: ``bufferBytes``, and while it is read back from disk the largest value and a block. Every byte is copied a
+/// Small groups stay in memory, and large ones go to disk.
+///
+/// Memory: ``bufferBytes``, plus the largest value and one block while reading from disk. Every byte is copied a
 /// bounded number of times, however long a value is.
 final class GroupSpool {
     private let store: any SpillStore
@@ -11,19 +13,27 @@ final class GroupSpool {
     private var run: (any SpillRun)?
     private var reader: (any SpillRunReader)?
 
-    /// What was read and not yet passed, from ``offset`` on; nil until something is read from disk.
+    /// The bytes read from disk, of which those from ``offset`` on are not yet consumed.
+    ///
+    /// It is nil before the first read from disk.
     private var block: SourceBlock?
     private var piece: SourceBlock?
     private var offset = 0
     private var isReadingBuffer = false
 
-    /// The most bytes that a value here has: what is read back can't have more.
+    /// The size of the largest value written.
+    ///
+    /// A larger size on reading indicates corruption.
     private var valueBytesMaximum = 0
 
-    /// Bytes that were copied to put values together, for tests.
+    /// The number of bytes copied to reassemble values.
+    ///
+    /// Tests use it.
     private(set) var joinedBytes = 0
 
-    /// Bytes held in memory; a value that is larger alone is never held.
+    /// The number of bytes held in memory.
+    ///
+    /// A single larger value is written straight to disk.
     static let bufferBytes = 512 << 10
     private static let lengthBytes = 8
 
@@ -57,7 +67,7 @@ final class GroupSpool {
         try unsafe writer.append(pieces: UnsafeRawPointer(bytes.start), count: bytes.count)
     }
 
-    /// Ends writing, and goes back to the first value.
+    /// Finishes writing and returns to the first value.
     func rewind() throws(SpillError) {
         if self.writer != nil {
             try self.flush()
@@ -70,7 +80,7 @@ final class GroupSpool {
         self.offset = 0
     }
 
-    /// The next value: valid until the next call.
+    /// Returns the next value, which is valid until the next call.
     func next() throws(SpillError) -> Bytes? {
         if self.isReadingBuffer { return self.nextInBuffer() }
         guard let header = unsafe try self.fill(Self.lengthBytes) else { return nil }
@@ -93,9 +103,9 @@ final class GroupSpool {
         return bytes.slice(start, start + count)
     }
 
-    /// Makes sure that so many bytes follow in the block.
+    /// Reads until the block has `count` unconsumed bytes, and returns their address.
     ///
-    /// - Returns: Where they begin; nil where not one is left.
+    /// Returns nil at the end of the data.
     private func fill(_ count: Int) throws(SpillError) -> UnsafeRawPointer? {
         if let block = self.block, block.count - self.offset >= count {
             return unsafe UnsafeRawPointer(block.base + self.offset)
@@ -115,13 +125,13 @@ final class GroupSpool {
         return unsafe UnsafeRawPointer(block.base)
     }
 
-    /// A block with that capacity, which begins with what wasn't passed yet.
+    /// Returns a block of at least `capacity` bytes that starts with the unconsumed bytes.
     private func moveRest(into capacity: Int) -> SourceBlock {
         let old = self.block ?? SourceBlock(capacity: capacity)
         let left = old.count - self.offset
         let isLargeEnough = old.capacity >= capacity
         let block = isLargeEnough ? old : SourceBlock(capacity: capacity)
-        // Within one block the two may overlap, which this copy allows.
+        // The two ranges may overlap within one block, which `copyMemory` allows.
         unsafe block.base.copyMemory(from: old.base + self.offset, byteCount: left)
         self.joinedBytes += left
         block.count = left

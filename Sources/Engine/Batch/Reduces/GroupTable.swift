@@ -1,10 +1,10 @@
 internal import FluentSyntax
 internal import WireFormat
 
-/// Collects encoded values by key for a reduce that needs them one by one.
+/// A table that collects encoded values by key, for a reduce that needs the individual values.
 ///
-/// A key's slot holds the first and last of a chain of values `[next address, length, bytes…]` in the order they came.
-/// Memory: the bytes of values and long keys, 16 bytes a value, a slot a key.
+/// A key's slot holds the first and last node of a linked list `[next address, length, bytes…]`, in arrival order.
+/// Memory: the bytes of values and long keys, 16 bytes per value, and one slot per key.
 @safe
 struct GroupTable: ~Copyable {
     var short = KeyTable(payloadWordCount: 2, hasAddress: false)
@@ -27,7 +27,7 @@ struct GroupTable: ~Copyable {
         }
     }
 
-    /// Adds a value behind those of its key.
+    /// Appends a value to those of its key.
     mutating func append(_ value: Bytes, to key: KeyWords, longKey: UnsafeRawPointer?) {
         let node = unsafe self.store.reserve(16 + value.count)
         unsafe node.storeBytes(of: 0, as: UInt64.self)
@@ -53,7 +53,7 @@ struct GroupTable: ~Copyable {
         return unsafe words + 3
     }
 
-    /// Where the values of a row begin.
+    /// Returns a cursor at the first value of a row.
     static func firstValue(of row: KeyedRow) -> ValueChain {
         unsafe ValueChain(address: UInt(row.payload.load(as: UInt64.self)))
     }
@@ -65,7 +65,7 @@ struct GroupTable: ~Copyable {
     }
 }
 
-/// A place in the chain of values of one key.
+/// A cursor in the linked list of one key's values.
 @safe
 struct ValueChain {
     private var address: UInt
@@ -74,13 +74,13 @@ struct ValueChain {
         self.address = address
     }
 
-    /// Whether another value follows the one here.
+    /// Whether another value follows the current one.
     var hasSeveral: Bool {
         guard let node = unsafe UnsafeRawPointer(bitPattern: self.address) else { return false }
         return unsafe node.load(as: UInt64.self) != 0
     }
 
-    /// The value here, and on to the next; nil behind the last.
+    /// Returns the current value and advances, or returns nil at the end.
     mutating func next() -> Bytes? {
         guard let node = unsafe UnsafeRawPointer(bitPattern: self.address) else { return nil }
         let count = unsafe Int(node.load(fromByteOffset: 8, as: UInt64.self))
@@ -88,7 +88,7 @@ struct ValueChain {
         return unsafe Bytes(start: (node + 16).assumingMemoryBound(to: UInt8.self), count: count)
     }
 
-    /// ``next()`` for a function.
+    /// Returns the next value, decoded for use by a function.
     mutating func next(in arena: inout Arena) throws(EvaluationError) -> Value? {
         guard let bytes = self.next() else { return nil }
         do {

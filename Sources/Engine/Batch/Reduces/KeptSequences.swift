@@ -1,25 +1,29 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// Lists that the reduce of one key makes and that its memory has no room for: each in a spool, to be read again.
+/// The lists that the reduce of one key creates and that do not fit in its memory.
+///
+/// Each is kept in a spool so that it can be read again.
 struct KeptSequences: ~Copyable {
     private var spools: [GroupSpool] = []
     private var encoding = ByteBuffer()
     private let store: any SpillStore
 
-    /// Lists of one key that are kept so; each may take ``GroupSpool/bufferBytes`` and a file.
+    /// The maximum number of spooled lists per key.
+    ///
+    /// Each may use ``GroupSpool/bufferBytes`` and a file.
     private static let countLimit = 16
 
-    /// Bytes of the largest element whose room isn't given back.
+    /// The capacity that the encoding buffer retains between elements.
     private static let encodingBytesLimit = 1 << 20
 
     init(store: any SpillStore) {
         self.store = store
     }
 
-    /// Takes elements behind those that `stream` has; nil begins another.
+    /// Appends elements to `stream`, or to a new stream if that is nil.
     ///
-    /// - Returns: The number of the stream, from 1; nil, and none is taken, where they can't be kept.
+    /// Returns the stream's number, starting at 1. Returns nil and appends nothing if the elements cannot be spooled.
     mutating func append(_ elements: Elements, to stream: Int?) throws -> Int? {
         for index in 0..<elements.count where elements[index].firstUnstorable != nil { return nil }
         if stream == nil {

@@ -1,20 +1,22 @@
-/// A record that emitted a value which the aggregates of its key don't take: said when these fail.
+/// A record that emitted a value which the aggregates of its key cannot accept.
+///
+/// It is reported if the aggregation fails.
 package struct MisfitRecord: Sendable {
-    /// The values of the key.
+    /// The location that identifies the key's group.
     package let group: RecordPlace
 
-    /// The value as people read it.
+    /// The value in human-readable form.
     package let value: String
     package let place: RecordPlace
 
-    /// The beginning of the record's first line; empty where it is gone.
+    /// The start of the record's first line, or an empty array if that is no longer available.
     package let line: [UInt8]
 }
 
-/// Finds the records that emitted what is no number, where numbers are aggregated.
+/// A tracker that finds the records which emitted non-numeric values to a numeric aggregate.
 ///
-/// Pairs are aggregated many at once, behind their records. A record costs the note where its first pair lies; pairs are
-/// looked at only where there is something else than integers among all of them.
+/// Pairs are aggregated in batches, after their records have been processed. The only cost per record is to store the
+/// index of its first pair. Pairs are examined only if some value is not an integer.
 @safe
 struct MisfitValues: ~Copyable {
     struct Misfit {
@@ -23,11 +25,13 @@ struct MisfitValues: ~Copyable {
         let offset: Int64
     }
 
-    /// Whether anything is aggregated that only numbers have.
+    /// Whether any of the aggregates requires numbers.
     let isWanted: Bool
     private(set) var found: [Misfit] = []
 
-    /// The offset of the record whose first pair has this index; ``unset``, or ``unknown`` from there on.
+    /// The offset of the record whose first pair has a given index.
+    ///
+    /// An entry is ``unset`` if no record starts there, or ``unknown`` if the pairs from there on have no known record.
     private let offsets: UnsafeMutablePointer<Int64>
     private var current = Self.unknown
     private var leftCount = Self.lookedAtLimit
@@ -36,10 +40,12 @@ struct MisfitValues: ~Copyable {
     private static let unset = Int64.min
     private static let unknown: Int64 = -1
 
-    /// Pairs that may wait when a record begins.
+    /// The maximum number of pairs that can be buffered when a record starts.
     private static let indexLimit = 128
 
-    /// Values that are noted: where text is meant to be compared there are many more.
+    /// The maximum number of values to record.
+    ///
+    /// A job that compares strings on purpose emits many more.
     private static let lookedAtLimit = 1_024
     private static let shownBytes = 80
 
@@ -53,23 +59,25 @@ struct MisfitValues: ~Copyable {
         unsafe self.offsets.deallocate()
     }
 
-    /// A record begins whose first pair will have this index.
+    /// Starts a record whose first pair will have the given index.
     @inline(__always)
     mutating func begin(at offset: Int64, index: Int) {
         self.current = offset
         if index < Self.indexLimit { unsafe self.offsets[index] = offset }
     }
 
-    /// Pairs from this index on come from anywhere.
+    /// Marks the pairs from this index on as belonging to no known record.
     mutating func end(index: Int) { self.begin(at: Self.unknown, index: index) }
 
-    /// The pairs are gone; what the current record emits next is the first.
+    /// Resets the offsets after the buffer was drained.
+    ///
+    /// The current record's next pair will have index 0.
     mutating func forgetPairs() {
         unsafe self.offsets.update(repeating: Self.unset, count: Self.indexLimit)
         unsafe self.offsets[0] = self.current
     }
 
-    /// Notes those of the pairs whose value is no number.
+    /// Records the pairs whose values are not numbers.
     mutating func note(_ pairs: borrowing PairBuffer) {
         for index in 0..<pairs.count where unsafe !pairs.values[index].isNumber {
             guard self.leftCount > 0 else { return }
@@ -89,7 +97,9 @@ struct MisfitValues: ~Copyable {
         return offset < 0 ? nil : offset
     }
 
-    /// Collections are named by their type: they lie elsewhere.
+    /// Formats a value for display.
+    ///
+    /// A collection is shown by its type name, because its contents are stored elsewhere.
     private static func text(of value: Value) -> String {
         switch value.tag {
         case .nil: "nil"

@@ -3,17 +3,17 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WireFormat
 
-/// What a reduce does with a key.
+/// The way in which the reduce is invoked for a key.
 enum ReduceCall {
-    /// `(emit key AGGREGATE)`: the lambda needn't run.
+    /// The reduce is just `(emit key AGGREGATE)`, so the lambda need not run.
     case passThrough(AggregateCall)
-    /// With the key and the aggregates' results.
+    /// The function is called with the key and the results of the aggregates.
     case aggregates([AggregateCall], FunctionIndex)
-    /// With the key and the sequence of its values.
+    /// The function is called with the key and the sequence of its values.
     case general(FunctionIndex)
 }
 
-/// Runs the reduce over one key after the other and writes what it emits.
+/// A runner that calls the reduce for each key in turn and writes the pairs that it emits.
 struct ReduceEmitter: ~Copyable {
     private let call: ReduceCall
     private var machine: Machine<ReduceHost>
@@ -25,7 +25,9 @@ struct ReduceEmitter: ~Copyable {
     private var examples = RejectedExamples()
     private let deadLetters: DeadLetterWriter?
 
-    /// Whether states hold how many values they are of: they don't where nothing asks for it.
+    /// Whether aggregate states include the number of values.
+    ///
+    /// They omit it if no aggregate needs it.
     private let knowsValueCounts: Bool
 
     init(
@@ -44,7 +46,7 @@ struct ReduceEmitter: ~Copyable {
 
     mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) { self.machine.stop(when: isCancelled) }
 
-    /// The first groups that were left out.
+    /// The first groups that were skipped.
     var rejectedExamples: [RejectedRecord] { self.examples.records }
 
     var deadLetterParts: [SinkPart] { self.deadLetters?.parts ?? [] }
@@ -68,9 +70,9 @@ struct ReduceEmitter: ~Copyable {
 
     // MARK: Groups in memory
 
-    /// Reduces a group by writing what a column holds.
+    /// Reduces a group by writing the value of a column directly.
     ///
-    /// - Returns: False, and nothing is done, where the reduce needs the lambda or a state.
+    /// Returns false and does nothing if the reduce needs the lambda or a full state.
     mutating func reduce(_ row: KeyedRow, columns: borrowing IntegerAggregation) throws(EngineError) -> Bool {
         guard case .passThrough(let call) = self.call else { return false }
         let payload = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
@@ -96,10 +98,10 @@ struct ReduceEmitter: ~Copyable {
 
     mutating func setMerger(_ merger: consuming RunMerger) { self.machine.host.setMerger(merger) }
 
-    /// Where the merger is; nil at the end.
+    /// The merger's current row, or nil at the end.
     var cursor: RunCursor? { self.machine.host.merger.current }
 
-    /// Reduces the group that the merger is at, and moves behind it.
+    /// Reduces the merger's current group and advances past it.
     mutating func reduceMergedGroup() throws(EngineError) {
         guard let cursor = self.cursor else { return }
         let key = OwnedKey(cursor.keyed)
@@ -113,7 +115,7 @@ struct ReduceEmitter: ~Copyable {
         }
     }
 
-    /// Merges the states of the key that the merger is at, and reduces it.
+    /// Merges the states of the merger's current key and reduces the result.
     mutating func reduceMergedState(columns: borrowing Aggregation) throws(EngineError) {
         guard let first = self.cursor else { return }
         let key = OwnedKey(first.keyed)
@@ -130,7 +132,7 @@ struct ReduceEmitter: ~Copyable {
             throw .corrupt("can't decode a spilled state: \(error)")
         }
         try self.apply(to: try self.value(of: key), state: state)
-        // Long text lies there.
+        // A long key's text is stored in `key`.
         withExtendedLifetime(key) {}
     }
 
@@ -139,7 +141,7 @@ struct ReduceEmitter: ~Copyable {
         columns: borrowing Aggregation
     ) throws(ValueDecodingError) -> AggregateState {
         if cursor.form == .integers { return columns.state(of: cursor.keyed, form: .integers) }
-        // The block moves on before the state is used: its text is copied with the bytes.
+        // Copy the bytes, because the block is reused before the state is, and the state's text points into them.
         let bytes = cursor.valueBytes
         guard let copy = unsafe self.machine.workspace.arena.allocate(bytes.count) else { throw .outOfMemory }
         unsafe copy.copyMemory(from: bytes.start, byteCount: bytes.count)
@@ -182,7 +184,7 @@ struct ReduceEmitter: ~Copyable {
         } catch {
             if let failure = self.machine.host.failure { throw failure }
             if error.code == .cancelled { throw .cancelled }
-            // Only a letter tells it, and it may mean to read the values to their end.
+            // Only a dead letter reports the count, and computing it may require reading all remaining values.
             let count = self.deadLetters == nil ? 0 : try self.machine.host.countValues()
             return try self.reject(key, error, valueCount: count)
         }
@@ -246,7 +248,7 @@ struct ReduceEmitter: ~Copyable {
 
     static func place(_ key: Value) -> RecordPlace {
         var buffer = ByteBuffer()
-        // A key too long to show is cut: the place is for people.
+        // Truncate a long key, because the location is only displayed.
         if key.isText, key.text.count > Self.shownKeyBytes {
             buffer.append(key.text.slice(0, Self.shownKeyBytes))
             buffer.append("…")

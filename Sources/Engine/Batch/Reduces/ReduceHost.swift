@@ -2,31 +2,35 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import WireFormat
 
-/// The world of a reduce: takes what it emits and feeds it the values of its key.
+/// The machine host of a reduce.
+///
+/// It supplies the values of the current key and receives the emitted pairs.
 struct ReduceHost: ~Copyable, RecordHost {
     var output: PartitionWriter
     private(set) var values = GroupValues.none
     private(set) var merger = RunMerger()
     private var spool: GroupSpool?
 
-    /// Merged values of the current group that were passed so far.
+    /// The number of merged values of the current group that have been consumed.
     private var passedCount: Int64 = 0
     private let store: any SpillStore
     var sequences: KeptSequences
 
-    /// Those of a `count-distinct` that is under way.
+    /// The distinct keys of a `count-distinct` that is in progress.
     private var distinct: DistinctKeys?
     private let distinctBytesLimit: Int
 
-    /// Emitted pairs wait here for the end of their group where a failing group must leave nothing behind.
+    /// The pairs that are staged until their group ends, if a failing group must leave no output.
     private var pairs = PairBuffer()
     private let isStaging: Bool
     let surroundings: RecordSurroundings
 
-    /// What made an `emit` or the next value impossible: the lambda only sees that it failed.
+    /// The reason why an `emit` or the read of a value failed.
+    ///
+    /// The lambda sees only a generic error.
     var failure: EngineError?
 
-    /// Distinct keys of more than `distinctBytesLimit` bytes are spilled.
+    /// Creates a host that spills distinct keys once they take more than `distinctBytesLimit` bytes.
     init(
         output: consuming PartitionWriter,
         store: any SpillStore,
@@ -71,7 +75,7 @@ struct ReduceHost: ~Copyable, RecordHost {
         }
     }
 
-    /// Writes the pairs of a group that succeeded, or forgets those of one that failed.
+    /// Writes the staged pairs if the group succeeded, and discards them if it failed.
     mutating func endGroup(isKept: Bool, in arena: inout Arena) throws(EngineError) {
         guard self.isStaging else { return }
         defer { self.pairs.removeAll() }
@@ -162,20 +166,20 @@ struct ReduceHost: ~Copyable, RecordHost {
         }
     }
 
-    /// Notes why the group can't go on, which the lambda doesn't see.
+    /// Records why the group cannot continue, and returns the generic error that the lambda sees.
     private mutating func fail(_ error: EngineError) -> EvaluationError {
         self.failure = error
         let message = "the distinct values can't be counted"
         return EvaluationError(.host(message: message), at: SourceRange(start: 0, end: 0))
     }
 
-    /// Begins a group that is in memory.
+    /// Starts a group that is in memory.
     mutating func begin(_ values: ValueChain) {
         self.values = .chain(first: values, next: values)
         self.sequences.removeAll()
     }
 
-    /// Begins the group that the merger is at.
+    /// Starts the merger's current group.
     mutating func beginMerged(_ key: OwnedKey) {
         self.values = .merged(key)
         self.sequences.removeAll()
@@ -183,7 +187,7 @@ struct ReduceHost: ~Copyable, RecordHost {
         self.spool = GroupSpool(store: self.store)
     }
 
-    /// Goes on behind the group, whether or not its values were all read.
+    /// Advances past the group, whether or not all its values were read.
     mutating func endMerged(_ key: OwnedKey) throws(SpillError) {
         self.spool = nil
         self.sequences.removeAll()
@@ -205,7 +209,9 @@ struct ReduceHost: ~Copyable, RecordHost {
         try self.merger.advance()
     }
 
-    /// How many values the current group has: merged ones are passed, and can't be read after that.
+    /// Returns the number of values in the current group.
+    ///
+    /// This consumes merged values, so they cannot be read afterwards.
     mutating func countValues() throws(EngineError) -> Int64 {
         switch self.values {
         case .none: return 0
@@ -225,18 +231,18 @@ struct ReduceHost: ~Copyable, RecordHost {
     }
 }
 
-/// Where the values of the current group come from.
+/// The source of the current group's values.
 enum GroupValues {
     case none
     case chain(first: ValueChain, next: ValueChain)
-    /// The rows that the merger is at.
+    /// The merger's current rows.
     case merged(OwnedKey)
-    /// A second look at merged rows.
+    /// The merged rows, read again from the spool.
     case replayed
 }
 
 extension RunCursor {
-    /// The encoded value of the row here: valid until the next ``advance()``.
+    /// The encoded value of the current row, which is valid until the next ``advance()``.
     var valueBytes: Bytes {
         let row = self.row
         return unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes)

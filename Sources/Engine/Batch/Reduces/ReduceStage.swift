@@ -2,11 +2,13 @@ package import ConnectorKit
 internal import FluentSyntax
 package import WireFormat
 
-/// One subtask behind a shuffle: merges what arrives, then runs the reduce over every key and writes what it emits.
+/// A subtask after a shuffle.
+///
+/// It merges the incoming rows, runs the reduce for every key, and writes the emitted pairs.
 ///
 /// ## Order of calls
-/// Any number of `receive`, then `endInput` once, then `step` until it answers false; `finish` afterwards, or `discard`
-/// at any time.
+/// Call `receive` any number of times, then `endInput` once, then `step` until it returns false, and then `finish`.
+/// Call `discard` at any time to abort.
 package struct ReduceStage: ~Copyable {
     private var tables: ReduceTables
     private var emitter: ReduceEmitter
@@ -17,7 +19,7 @@ package struct ReduceStage: ~Copyable {
     private var isMerging = false
     private let routing: Routing
 
-    /// Groups that one step reduces at most, so that a cancellation isn't kept waiting.
+    /// The maximum number of groups per step, which ensures that cancellation is noticed promptly.
     private static let groupsPerStep = 4_096
 
     init(tables: consuming ReduceTables, emitter: consuming ReduceEmitter, isSorted: Bool) {
@@ -27,7 +29,7 @@ package struct ReduceStage: ~Copyable {
         self.isSorted = isSorted
     }
 
-    /// Makes lambdas that run long fail when the job is cancelled.
+    /// Makes long-running lambdas fail when the job is cancelled.
     package mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) {
         self.emitter.stop(when: isCancelled)
     }
@@ -59,7 +61,7 @@ package struct ReduceStage: ~Copyable {
 
     /// Reduces some groups.
     ///
-    /// - Returns: False when there are no more.
+    /// Returns false if none remain.
     package mutating func step() throws(EngineError) -> Bool {
         if self.isMerging { return try self.stepMerged() }
         let end = min(self.nextRow + Self.groupsPerStep, self.order.count)
@@ -131,7 +133,9 @@ final class OwnedKey {
             .elementsEqual(UnsafeRawBufferPointer(start: longKey, count: row.key.count))
     }
 
-    /// The key as the language sees it; long text stays here and is valid as long as this is.
+    /// Returns the key as a language value.
+    ///
+    /// Long text is borrowed from this object and is valid only while it lives.
     func value(in arena: inout Arena) throws(ValueDecodingError) -> Value {
         let longKey = unsafe self.bytes.map { UnsafeRawPointer($0) }
         var nothing: UInt64 = 0

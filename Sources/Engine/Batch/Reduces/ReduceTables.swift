@@ -1,7 +1,7 @@
 internal import JobPlan
 internal import WireFormat
 
-/// The receiving end of a shuffle: what every key has got so far, in memory or in sorted runs.
+/// The receiving end of a shuffle, which holds the data received for each key in memory or in sorted runs.
 @safe
 struct ReduceTables: ~Copyable {
     enum Kind: Equatable {
@@ -16,17 +16,18 @@ struct ReduceTables: ~Copyable {
     private let bytesLimit: Int
     private let store: any SpillStore
 
-    /// Makes the values of a key fewer before they are spilled.
+    /// The combiner that reduces the values of a key before they are spilled.
     private var combiner: GroupCombiner?
     private(set) var runs: [SortedRun] = []
 
-    /// Bytes on disk of all runs ever written.
+    /// The total size on disk of all runs ever written.
     private(set) var spilledBytes: Int64 = 0
 
-    /// Runs ever written, those that others were merged into included.
+    /// The number of runs ever written, including those produced by merging.
     private(set) var spilledRunCount = 0
 
-    /// Runs of one level that are merged into one of the next, so that a merge reads few files at a time.
+    /// The number of runs of one level that are merged into one run of the next, so that a merge reads few files at a
+    /// time.
     private static let fanIn = 24
 
     init(kind: Kind, combiner: consuming GroupCombiner?, routing: Routing, bytesLimit: Int, store: any SpillStore) {
@@ -57,7 +58,7 @@ struct ReduceTables: ~Copyable {
         let isGrouping = self.kind == .groups
         let bytes = isGrouping ? self.groups.bytes : self.aggregation.bytes
         let keyCount = isGrouping ? self.groups.keyCount : self.aggregation.keyCount
-        // While a table grows, the old one lies beside the new one for a moment: that much, half a table, is lent.
+        // While a table grows, the old and new tables coexist briefly. That excess, half a table, may exceed the limit.
         let mustSpill =
             bytes + keyCount * RowOrder.bytesPerRow > self.bytesLimit
             || (isGrouping
@@ -66,10 +67,11 @@ struct ReduceTables: ~Copyable {
         if mustSpill { try self.spill() }
     }
 
-    /// The share of the limit, as a divisor, beyond which a large record's batch isn't copied into the table.
+    /// The divisor of the memory limit that gives the size above which a large record is spilled instead of copied into
+    /// the table.
     private static let directShare = 4
 
-    /// Writes the row of a batch to disk from where it lies.
+    /// Writes the single row of a batch to disk without copying it into the table.
     private mutating func spillDirectly(_ batch: RecordBatch) throws(EngineError) {
         let row = unsafe KeyedRow(RecordRow(batch.base))
         do {
@@ -86,7 +88,7 @@ struct ReduceTables: ~Copyable {
         }
     }
 
-    /// Writes what is in memory to disk, if anything was spilled before: what is left must then be read in order too.
+    /// Spills the remaining rows if anything was spilled before, because all rows must then be read in sorted order.
     mutating func finish() throws(EngineError) {
         guard !self.runs.isEmpty else { return }
         let keyCount = self.kind == .groups ? self.groups.keyCount : self.aggregation.keyCount
@@ -103,7 +105,7 @@ struct ReduceTables: ~Copyable {
         }
     }
 
-    /// The rows in memory, partition by partition.
+    /// Returns the rows in memory, ordered by partition.
     func order(isSorted: Bool) -> RowOrder {
         if self.kind == .groups {
             return RowOrder(short: self.groups.short, long: self.groups.long, routing: self.routing, isSorted: isSorted)
@@ -202,8 +204,9 @@ struct ReduceTables: ~Copyable {
         }
     }
 
-    /// Keeps the number of runs low: ``fanIn`` of a level become one of the next, fewer where their large rows wouldn't
-    /// fit in memory together.
+    /// Limits the number of runs by merging ``fanIn`` runs of a level into one of the next.
+    ///
+    /// Fewer runs are merged if their large rows would not fit in memory together.
     private mutating func mergeLevels() throws(SpillError) {
         while let level = self.runs.last?.level {
             let members = self.runs.suffix(while: { $0.level == level })
@@ -223,7 +226,8 @@ struct ReduceTables: ~Copyable {
 
     private func merged(_ runs: [SortedRun], level: Int) throws(SpillError) -> SortedRun {
         var merger = try RunMerger(runs, routing: self.routing)
-        // Runs differ in form only where values of another type appeared on the way: then all go over to states.
+        // Runs differ in form only if values of another type appeared partway. In that case all are converted to
+        // states.
         let isUniform = runs.allSatisfy { $0.form == runs[0].form }
         let form = isUniform ? runs[0].form : .states
         var writer = try SortedRunWriter(store: self.store, form: form, level: level)
@@ -264,7 +268,7 @@ extension GroupTable {
 }
 
 extension Array {
-    /// The longest run of elements at the end that all satisfy `condition`.
+    /// Returns the longest suffix whose elements all satisfy `condition`.
     fileprivate func suffix(while condition: (Element) -> Bool) -> ArraySlice<Element> {
         let start = self.lastIndex(where: { !condition($0) }).map { $0 + 1 } ?? 0
         return self[start...]

@@ -1,17 +1,19 @@
-/// The rows of a table dealt to partitions, each partition's in the order of their keys if asked for.
+/// The rows of a table grouped by partition, and optionally sorted by key within each partition.
 ///
-/// Memory: 16 bytes a row. Two passes over the table: one counts, one places.
+/// Memory: 16 bytes per row. It is built in two passes over the table: one counts the rows, and one places them.
 @safe
 struct RowOrder: ~Copyable {
     private struct Entry: BitwiseCopyable {
-        /// What ``KeyOrder/prefix(of:)`` says.
+        /// The result of ``KeyOrder/prefix(of:)``.
         let prefix: UInt64
-        /// Of the slot's words; the lowest bit tells a table of long keys.
+        /// The address of the slot's words.
+        ///
+        /// The lowest bit is set for a table of long keys.
         let address: UInt
     }
 
     private var entries: [Entry]
-    /// Where each partition's rows begin; one more for the end.
+    /// The index of each partition's first row, followed by the total number of rows.
     private var starts: [Int]
 
     static let bytesPerRow = MemoryLayout<Entry>.size
@@ -35,7 +37,7 @@ struct RowOrder: ~Copyable {
         if isSorted { self.sort() }
     }
 
-    /// No rows.
+    /// Creates an empty order.
     init() {
         self.entries = []
         self.starts = [0]
@@ -45,7 +47,7 @@ struct RowOrder: ~Copyable {
 
     func row(at index: Int) -> KeyedRow { Self.row(of: self.entries[index]) }
 
-    /// The partition of a row, if that of the row before it was `previous`.
+    /// Returns the partition of a row, given that the preceding row was in partition `previous`.
     func partition(of index: Int, after previous: Int) -> Int {
         var partition = previous
         while self.starts[partition + 1] <= index { partition += 1 }

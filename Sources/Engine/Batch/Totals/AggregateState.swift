@@ -1,39 +1,44 @@
-/// What an aggregate has seen so far of one key: enough to merge with what another subtask saw, in any order.
+/// The partial aggregate of one key, which can be merged with the states of other subtasks in any order.
 ///
 /// One state serves every kind of aggregate. Integers are summed in 128 bits and floats in double-double, so that the
-/// order in which partial states meet doesn't show in the printed digits.
+/// merge order does not affect the printed digits.
 ///
 /// Source: Dekker, "A floating-point technique for extending the available precision", 1971, for the float sum.
 ///
-/// What every value changes lies in the first 64 bytes, a line of the cache; the extremes lie behind it.
+/// The fields that every value updates occupy the first 64 bytes, which is one cache line. The minimum and maximum
+/// follow.
 package struct AggregateState: BitwiseCopyable, Sendable {
     private(set) var integerSum: Int128 = 0
     private(set) var floatHigh = 0.0
     private(set) var floatLow = 0.0
-    /// The plain sum: what is answered where the exact one isn't finite.
+    /// The uncompensated sum, which is the result if the exact sum is not finite.
     private(set) var floatPlain = 0.0
     package private(set) var count: Int64 = 0
     private(set) var floatCount: Int64 = 0
 
-    /// The tags of values that weren't numbers, one bit each.
+    /// A bit set of the tags of the non-numeric values seen.
     private var oddTags: UInt32 = 0
     private var hasNumber = false
     private var hasNaN = false
 
-    /// Whether an integer beyond 64 bits was added, and whether one that sums can't add exactly.
+    /// Whether an integer wider than 64 bits was added.
+    ///
+    /// `isInexact` is set if one could not be summed exactly.
     private(set) var hasLongs = false
     private var isInexact = false
 
-    /// The smallest and largest value, nil until one was seen.
+    /// The smallest and largest values, which are nil until a value has been added.
     private var minimum = Value.nil
     private var maximum = Value.nil
 
     package init() {}
 
-    /// Bytes of all but the extremes, which come last.
+    /// The size of all fields except the minimum and maximum, which come last.
     static let totalsBytes = 64
 
-    /// What ``storeTotals(to:)`` stored, without extremes.
+    /// Loads the fields that ``storeTotals(to:)`` stored.
+    ///
+    /// The minimum and maximum are nil.
     @inline(__always)
     init(totalsAt address: UnsafeRawPointer) {
         self.init()
@@ -42,7 +47,7 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         }
     }
 
-    /// Stores all but the extremes.
+    /// Stores all fields except the minimum and maximum.
     @inline(__always)
     func storeTotals(to address: UnsafeMutableRawPointer) {
         unsafe withUnsafeBytes(of: self) { bytes in
@@ -50,7 +55,9 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         }
     }
 
-    /// Takes one value, whose text must outlive the state; extremes are kept where anybody will ask for them.
+    /// Adds a value, whose text must outlive the state.
+    ///
+    /// The minimum and maximum are tracked only if `keepsExtremes` is set.
     @inline(__always)
     package mutating func add(_ value: Value, keepsExtremes: Bool = true) {
         self.count &+= 1
@@ -90,7 +97,9 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         self.hasNumber = true
     }
 
-    /// Takes `count` integers that sum up to `sum`; what nobody asks for may be unknown.
+    /// Adds `count` integers whose total is `sum`.
+    ///
+    /// Fields that no aggregate needs may be unknown.
     mutating func add(sum: Int64, count: Int64, minimum: Int64?, maximum: Int64?) {
         self.count &+= count
         self.integerSum &+= Int128(sum)
@@ -138,7 +147,9 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         }
     }
 
-    /// Numbers by value with NaN outside of all, then text by bytes.
+    /// Orders numbers by value, followed by strings in byte order.
+    ///
+    /// NaN is unordered with respect to numbers.
     private static func isLess(_ left: Value, _ right: Value) -> Bool {
         switch (left.isTextual, right.isTextual) {
         case (true, true): Bytes.compare(left.text, right.text) < 0
@@ -159,7 +170,9 @@ package struct AggregateState: BitwiseCopyable, Sendable {
         }
     }
 
-    /// An integer against a float by exact value: negative, 0, or positive; 0 too where the float is NaN.
+    /// Compares an integer with a float exactly.
+    ///
+    /// Returns a negative number, 0 or a positive number, and 0 if the float is NaN.
     private static func compare(_ integer: Int64, _ float: Double) -> Int {
         if float >= 9_223_372_036_854_775_808 { return -1 }
         if float < -9_223_372_036_854_775_808 { return 1 }
@@ -170,19 +183,19 @@ package struct AggregateState: BitwiseCopyable, Sendable {
     }
 }
 
-/// What an aggregate over the values of a key comes to.
+/// The result of an aggregate over the values of a key.
 package enum AggregateResult {
     case value(Value)
-    /// A sum beyond 64 bits, as one of its terms was.
+    /// A sum wider than 64 bits, which is allowed because one of its terms was that wide.
     case long(Int128)
-    /// The sum doesn't fit 64 bits.
+    /// The sum does not fit in 64 bits.
     case overflow
-    /// A value of the wrong type was among them.
+    /// One of the values had the wrong type.
     case wrongType(expected: String, found: Value.Tag)
 }
 
 extension AggregateState {
-    /// The total of all numbers, or why there is none.
+    /// Returns the sum of all numbers, or the reason why it cannot be computed.
     package func sum() -> AggregateResult {
         if let wrong = self.wrongType { return wrong }
         if self.isInexact { return .overflow }
@@ -191,7 +204,7 @@ extension AggregateState {
         return self.hasLongs ? .long(self.integerSum) : .overflow
     }
 
-    /// The total as a float, divided by the number of values; nil for none.
+    /// Returns the mean as a float, or the value nil if there are no values.
     package func mean() -> AggregateResult {
         if let wrong = self.wrongType { return wrong }
         guard self.count > 0 else { return .value(.nil) }
@@ -212,7 +225,7 @@ extension AggregateState {
 
     private var wrongType: AggregateResult? {
         guard self.oddTags != 0 else { return nil }
-        // Of several wrong types the highest is named, so that the message doesn't depend on the order of values.
+        // Report the wrong type with the highest tag, so that the message does not depend on the order of the values.
         let highest = UInt8(31 - self.oddTags.leadingZeroBitCount)
         guard let tag = Value.Tag(rawValue: highest) else { return nil }
         return .wrongType(expected: "a number", found: tag)
@@ -233,7 +246,7 @@ extension AggregateState {
     }
 }
 
-/// The binary form of a state: 60 bytes, then the extremes.
+/// The binary encoding of a state: 60 bytes, followed by the minimum and maximum.
 ///
 /// | offset | bytes | field                                                                         |
 /// | -----: | ----: | ----------------------------------------------------------------------------- |
@@ -241,7 +254,7 @@ extension AggregateState {
 /// |     16 |    24 | sum of the floats: high and low part, then the plain sum; IEEE bit patterns   |
 /// |     40 |     8 | number of values, LE                                                          |
 /// |     48 |     8 | number of floats among them, LE                                               |
-/// |     56 |     4 | tags of what wasn't a number, a bit each; bits 28 to 31: see ``flags``         |
+/// |     56 |     4 | tags of non-numeric values, one bit each; bits 28 to 31: see ``flags``        |
 /// |     60 |     – | the smallest, then the largest value: u32 LE length, then the encoded value   |
 extension AggregateState {
     package func encode(into buffer: inout ByteBuffer) {
@@ -255,7 +268,7 @@ extension AggregateState {
         for extremum in [self.minimum, self.maximum] {
             let start = buffer.count
             buffer.append(littleEndian: UInt32(0))
-            // Extremes are nil, numbers or text: the encoder refuses none of them.
+            // The minimum and maximum are nil, numbers or strings, so encoding them cannot fail.
             try? ValueCodec.encode(extremum, into: &buffer)
             buffer.replace(at: start, littleEndian: UInt32(buffer.count - start - 4))
         }
@@ -268,23 +281,23 @@ extension AggregateState {
     private static let inexactFlag: UInt32 = 1 << 28
     private static let allFlags = Self.numberFlag | Self.nanFlag | Self.longsFlag | Self.inexactFlag
 
-    /// What the numbers were.
+    /// The flags that describe the numbers seen.
     private var flags: UInt32 {
         (self.hasNumber ? Self.numberFlag : 0) | (self.hasNaN ? Self.nanFlag : 0)
             | (self.hasLongs ? Self.longsFlag : 0) | (self.isInexact ? Self.inexactFlag : 0)
     }
 
-    /// Far beyond the sum of any number of integers that a job could read, and far within 128 bits.
+    /// A bound that is far above any sum of integers that a job could read, but still fits in 128 bits.
     private static let integerSumLimit = Int128(1) << 126
 
-    /// Every tag but those of numbers.
+    /// The bits of all non-numeric tags.
     private static let oddTagsMask: UInt32 =
         (1 << (UInt32(Value.Tag.handle.rawValue) + 1) - 1)
         & ~(1 << UInt32(Value.Tag.integer.rawValue) | 1 << UInt32(Value.Tag.float.rawValue))
 
-    /// Reads a state whose text stays in `bytes`.
+    /// Decodes a state, whose text is borrowed from `bytes`.
     ///
-    /// - Throws: The bytes aren't exactly a state, or one that no values add up to.
+    /// Throws if the bytes are not exactly one encoded state, or if no sequence of values could produce that state.
     package init(decoding bytes: Bytes, in arena: inout Arena) throws(ValueDecodingError) {
         guard bytes.count >= Self.fixedBytes else { throw .truncated(offset: bytes.count) }
         self.integerSum = bytes.littleEndian(Int128.self, at: 0)
@@ -334,7 +347,7 @@ extension AggregateState {
         guard isPossible else { throw .impossible(offset: 56) }
     }
 
-    /// Extremes come in twos, and only of what the state has seen.
+    /// Checks that the minimum and maximum are both present or both absent, and have types that the state has seen.
     private func checkExtremes() throws(ValueDecodingError) {
         guard (self.minimum.tag == .nil) == (self.maximum.tag == .nil) else {
             throw .impossible(offset: Self.fixedBytes)
@@ -346,7 +359,7 @@ extension AggregateState {
                 case .nil: true
                 case .integer: self.hasNumber
                 case .float: self.floatCount > 0
-                // States of before counted them as floats.
+                // States written by earlier versions counted long integers as floats.
                 case .longInteger: self.hasLongs || self.floatCount > 0
                 case .string: hasText
                 case .boolean, .symbol, .keyword, .list, .map, .set, .function, .regex, .builtin, .stream, .handle:
@@ -358,7 +371,9 @@ extension AggregateState {
 }
 
 extension AggregateState {
-    /// Text and digits among the extremes, which lie outside the state: to be copied when the state moves.
+    /// The text of the minimum, if it is a string or a long integer.
+    ///
+    /// It is stored outside the state and must be copied when the state moves.
     var minimumText: Bytes? { self.minimum.isStringOrLongInteger ? self.minimum.text : nil }
     var maximumText: Bytes? { self.maximum.isStringOrLongInteger ? self.maximum.text : nil }
 
@@ -369,6 +384,6 @@ extension AggregateState {
 }
 
 extension Value {
-    /// Ordered as text: a string.
+    /// Whether the value is ordered as text, which is true only of strings.
     var isTextual: Bool { self.rawTag == Tag.string.rawValue }
 }

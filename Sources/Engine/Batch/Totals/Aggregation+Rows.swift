@@ -4,7 +4,7 @@ internal import WireFormat
 extension Aggregation {
     /// Calls `body` with every row, in no particular order.
     ///
-    /// The payload is that of ``form``.
+    /// The layout of the payload depends on ``form``.
     func forEachRow<Failure: Error>(_ body: (KeyedRow) throws(Failure) -> Void) throws(Failure) {
         if self.form == .integers {
             try Self.forEachRow(short: self.integers.short, long: self.integers.long, body)
@@ -29,7 +29,7 @@ extension Aggregation {
         }
     }
 
-    /// Ships every row and forgets it.
+    /// Ships all rows and empties the table.
     package mutating func drain(into output: inout RowOutput) {
         let form = self.form
         let columnBytes = 8 * self.integers.columns.count
@@ -61,13 +61,13 @@ extension Aggregation {
         self.removeAll()
     }
 
-    /// The state that a row of the form `.states` points at.
+    /// Returns the state to which a row of the form `.states` points.
     func state(of row: KeyedRow) -> AggregateState {
         let address = unsafe row.payload.load(as: UInt64.self)
         return unsafe self.states.load(UnsafeRawPointer(bitPattern: UInt(address)).unsafelyUnwrapped)
     }
 
-    /// What the aggregates of a row come to.
+    /// Returns the aggregate state of a row of either form.
     func state(of row: KeyedRow, form: RecordBatch.Form) -> AggregateState {
         form == .integers
             ? unsafe self.integers.state(of: row.payload.assumingMemoryBound(to: UInt64.self)) : self.state(of: row)

@@ -2,11 +2,15 @@ internal import CKernels
 package import JobPlan
 package import WireFormat
 
-/// Partial or final aggregates by key: in 64-bit columns as long as every value is an integer that fits, in full states
-/// from the first one that isn't.
+/// A table of partial or final aggregates by key.
+///
+/// It uses 64-bit columns while every value is an integer that fits, and switches to full states at the first value
+/// that is not.
 @safe
 package struct Aggregation: ~Copyable {
-    /// The columns that these aggregates need; a count comes first where there are extremes.
+    /// Returns the columns that these aggregates need.
+    ///
+    /// A count column comes first if there is a minimum or maximum.
     package static func columns(for kinds: [AggregateKind]) -> [IntegerColumn] {
         var columns: [IntegerColumn] = []
         func need(_ column: IntegerColumn) {
@@ -28,7 +32,7 @@ package struct Aggregation: ~Copyable {
     package private(set) var form = RecordBatch.Form.integers
     var integers: IntegerAggregation
     var states: StateAggregation
-    /// Keys whose slots are fetched before the first of them is looked up.
+    /// The number of keys whose slots are prefetched before the first of them is looked up.
     private static let batchCount = 64
 
     private var buffer = ByteBuffer()
@@ -41,15 +45,15 @@ package struct Aggregation: ~Copyable {
 
     package var keyCount: Int { self.integers.keyCount + self.states.keyCount }
 
-    /// Bytes now, or while the table next grows where that comes with the next key.
+    /// The current size of the tables in bytes.
     package var bytes: Int { self.integers.bytes + self.states.bytes }
 
-    /// Bytes that are taken while the tables next grow.
+    /// The peak size in bytes during the next growth of the tables.
     package var bytesAtNextGrowth: Int {
         self.bytes + 2 * max(self.integers.short.bytes, self.integers.long.bytes, self.states.short.bytes)
     }
 
-    /// Bytes once the tables have next grown.
+    /// The size in bytes after the next growth of the tables.
     package var bytesAfterGrowth: Int {
         self.bytes + max(self.integers.short.bytes, self.integers.long.bytes, self.states.short.bytes)
     }
@@ -61,14 +65,16 @@ package struct Aggregation: ~Copyable {
             || isNear(self.states.long)
     }
 
-    /// Fetches what the adding of these pairs will touch: worth it some hundred instructions before.
+    /// Prefetches the slots that adding these pairs will touch.
+    ///
+    /// Call it a few hundred instructions in advance.
     @inline(__always)
     func prefetch(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         if self.form == .integers { return self.integers.prefetch(pairs, range) }
         for index in range { unsafe self.states.short.prefetch(pairs.keys[index].hash) }
     }
 
-    /// Takes all pairs of a buffer.
+    /// Adds all pairs of a buffer.
     mutating func add(_ pairs: borrowing PairBuffer) {
         self.add(pairs, 0..<pairs.count)
     }
@@ -86,7 +92,7 @@ package struct Aggregation: ~Copyable {
         }
     }
 
-    /// Three passes, so that neither the slots nor the states are waited for one by one.
+    /// Adds pairs to full states in three passes, so that the cache misses for slots and states overlap.
     private mutating func addStates(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         unsafe withUnsafeTemporaryAllocation(of: UnsafeMutableRawPointer.self, capacity: range.count) { states in
             for index in range { unsafe self.states.short.prefetch(pairs.keys[index].hash) }
@@ -104,7 +110,9 @@ package struct Aggregation: ~Copyable {
         }
     }
 
-    /// - Returns: The first pair that wasn't taken: before the end of the range where it doesn't fit the columns.
+    /// Adds pairs to the integer columns.
+    ///
+    /// Returns the index of the first pair that does not fit, or the end of the range.
     private mutating func addIntegers(_ pairs: borrowing PairBuffer, _ range: Range<Int>) -> Int {
         if let next = self.integers.addToColumn(pairs, range) { return next }
         let keys = unsafe pairs.keys
@@ -120,7 +128,7 @@ package struct Aggregation: ~Copyable {
         return range.upperBound
     }
 
-    /// Counts or sums up the slices of a column: `delta` each.
+    /// Adds `delta` to the count or sum of each slice in the column.
     mutating func add(_ column: TextSlices, delta: Int64) {
         var taken = 0
         if self.form == .integers {
@@ -136,9 +144,9 @@ package struct Aggregation: ~Copyable {
         }
     }
 
-    /// Counts or sums up computed keys or values, as long as all fit the only column.
+    /// Counts or sums computed keys and values for as long as they fit the single column.
     ///
-    /// - Returns: The number of rows taken; the others must be told as pairs.
+    /// Returns the number of rows added. The remaining rows must be emitted as pairs.
     mutating func add(_ emit: KernelEmit, countsOnly: Bool) -> Int {
         guard self.form == .integers else { return 0 }
         switch (emit.key, emit.value) {
@@ -165,7 +173,7 @@ package struct Aggregation: ~Copyable {
         }
     }
 
-    /// Takes the rows of another subtask or run.
+    /// Merges the rows of another subtask or run.
     package mutating func merge(_ batch: RecordBatch) throws(ValueDecodingError) {
         var offset = 0
         if batch.form == .integers, self.form == .integers {
@@ -223,7 +231,7 @@ package struct Aggregation: ~Copyable {
         unsafe self.states.merge(state, into: key, longKey: row.keyBytes > 0 ? row.key : nil)
     }
 
-    /// Goes over to full states.
+    /// Switches from integer columns to full states.
     private mutating func promote() {
         self.form = .states
         unsafe self.integers.short.forEachSlot { words in
@@ -245,7 +253,9 @@ package struct Aggregation: ~Copyable {
 }
 
 extension PairBuffer {
-    /// A value as an aggregate takes it: text where it lies in the buffer, other collections only by their type.
+    /// Returns a value in the form that an aggregate accepts.
+    ///
+    /// Text is borrowed from the buffer, and a collection keeps only its type.
     func inlineText(_ value: Value) -> Value {
         guard value.isStringOrLongInteger else { return value }
         let encoding = self.encoding(of: value)

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Runs a job's combiner on a machine: from the values of one key to the one that stands for them.
+/// A runner for a job's combiner, which reduces the values of one key to a single value that replaces them.
 struct CombinerFunction: ~Copyable {
     private var machine: Machine<CombinerHost>
     private let function: FunctionIndex
@@ -15,8 +15,9 @@ struct CombinerFunction: ~Copyable {
 
     /// Calls the function with a sequence of these values.
     ///
-    /// - Returns: The encoded result, valid until the next call.
-    /// - Throws: What the function failed with, or that its result can't travel.
+    /// - Parameter values: The values of one key.
+    /// - Returns: The encoded result, which is valid until the next call.
+    /// - Throws: The function's error, or an error if its result cannot be serialised.
     mutating func combine(_ values: ValueChain) throws(EvaluationError) -> Bytes {
         self.machine.beginRecord()
         self.machine.host = CombinerHost(first: values, next: values)
@@ -40,7 +41,7 @@ struct CombinerFunction: ~Copyable {
     }
 }
 
-/// The world of a combiner: nothing but its values.
+/// The machine host of a combiner, which provides only the values of the key.
 private struct CombinerHost: MachineHost {
     var first = ValueChain(address: 0)
     var next = ValueChain(address: 0)

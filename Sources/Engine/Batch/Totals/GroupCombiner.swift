@@ -1,10 +1,10 @@
 internal import FluentSyntax
 package import JobPlan
 
-/// A job's combiner as the engine runs it.
+/// A job's combiner in the form that the engine runs.
 package struct CombineStep: Sendable {
     package enum Method: Sendable {
-        /// A sum, a minimum or a maximum, which needs no machine.
+        /// A sum, minimum or maximum, which is computed without a machine.
         case aggregate(AggregateKind)
         case function(FunctionIndex)
     }
@@ -14,18 +14,18 @@ package struct CombineStep: Sendable {
     let limits: MachineLimits
     let policy: RecordPolicy
 
-    /// What the table of a subtask before the shuffle may take.
+    /// The memory limit for the table of each subtask before the shuffle.
     let tableBytes: Int
 }
 
-/// Makes the values of one key fewer, as a job's combiner says.
+/// A runner that applies a job's combiner to the values of one key.
 struct GroupCombiner: ~Copyable {
     private let aggregate: AggregateKind?
     private var function: CombinerFunction?
     private let policy: RecordPolicy
     private var arena = Arena(limitBytes: 64 << 20)
 
-    /// What ``combine(_:of:)`` made of the values.
+    /// The output of the last call to ``combine(_:of:)``.
     private(set) var results = EncodedValues()
 
     init(_ step: CombineStep) {
@@ -42,9 +42,8 @@ struct GroupCombiner: ~Copyable {
 
     /// Combines the values of a row into ``results``.
     ///
-    /// - Returns: False where they are to travel as they are: a single one, or those on which the function fails under
-    ///   a policy that goes on.
-    /// - Throws: The function's failure under the policy `fail`.
+    /// Returns false if the values must be shipped unchanged: either there is only one, or the function failed under a
+    /// policy that continues. Under the policy `fail`, the function's error is thrown.
     mutating func combine(_ values: ValueChain, of row: KeyedRow) throws(EngineError) -> Bool {
         guard values.hasSeveral else { return false }
         self.results.removeAll()
@@ -62,7 +61,9 @@ struct GroupCombiner: ~Copyable {
         }
     }
 
-    /// Values that the aggregate doesn't take are kept beside its result.
+    /// Combines values with a builtin aggregate.
+    ///
+    /// Values that it cannot accept are kept in addition to its result.
     private mutating func combine(_ values: ValueChain, _ kind: AggregateKind) {
         var values = values
         var numbers = AggregateState()
@@ -81,17 +82,19 @@ struct GroupCombiner: ~Copyable {
 
     private mutating func place(of row: KeyedRow) -> RecordPlace {
         self.arena.reset()
-        // A key that can't be shown still leaves the place in the program.
+        // If the key cannot be decoded, the error still reports the position in the program.
         return ReduceEmitter.place((try? row.value(in: &self.arena)) ?? .nil)
     }
 }
 
-/// What a builtin combiner sees in a value: those of one type are combined with each other.
+/// The class of a value for a builtin combiner.
+///
+/// Only values of the same class are combined with each other.
 enum CombinableType: Hashable {
     case number
-    /// A string, of which there are extremes but no sums.
+    /// A string, which supports minimum and maximum but not sum.
     case text
-    /// Also an integer that a sum can't add exactly.
+    /// Any other value, including an integer that cannot be summed exactly.
     case other
 
     @inline(__always)
@@ -106,7 +109,9 @@ enum CombinableType: Hashable {
 }
 
 extension Value {
-    /// The number or string that is encoded here, its text where it lies; nil for any other value.
+    /// Decodes a number or a string, borrowing its text from `bytes`.
+    ///
+    /// Returns nil for any other value.
     init?(simple bytes: Bytes) {
         switch bytes.count > 0 ? bytes[0] : 0 {
         case ValueCodec.Mark.integer where bytes.count == 9:

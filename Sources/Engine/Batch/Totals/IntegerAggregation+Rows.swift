@@ -3,7 +3,7 @@ internal import JobPlan
 extension IntegerAggregation {
     /// Adds one value to every column of a key.
     ///
-    /// - Returns: False, with nothing changed, where a sum would overflow.
+    /// Returns false and changes nothing if a sum would overflow.
     @inline(__always)
     mutating func add(_ value: Int64, to key: KeyWords, hash: UInt64, longKey: UnsafeRawPointer?) -> Bool {
         let payload = unsafe self.payload(of: key, hash: hash, longKey: longKey)
@@ -16,9 +16,9 @@ extension IntegerAggregation {
         return unsafe self.merge(count: 1, value: { _ in value }, into: payload)
     }
 
-    /// Adds the columns that another subtask aggregated.
+    /// Merges columns that another subtask aggregated.
     ///
-    /// - Returns: False, with nothing changed, where a sum would overflow.
+    /// Returns false and changes nothing if a sum would overflow.
     @inline(__always)
     mutating func merge(
         _ columns: UnsafePointer<UInt64>,
@@ -31,7 +31,9 @@ extension IntegerAggregation {
         return unsafe self.merge(count: count, value: { unsafe Int64(bitPattern: columns[$0]) }, into: payload)
     }
 
-    /// A column of extremes is preceded by a count, whose 0 tells that there is no extreme yet.
+    /// Merges values into a row.
+    ///
+    /// A minimum or maximum column is preceded by a count, which is 0 until the first value.
     @inline(__always)
     private func merge(
         count: Int64,
@@ -70,7 +72,7 @@ extension IntegerAggregation {
         return unsafe words + 3
     }
 
-    /// What an aggregate comes to where a column holds it; nil where it must be computed.
+    /// Returns the result of an aggregate if a column holds it directly, or nil if it must be computed.
     func result(of kind: AggregateKind, in payload: UnsafePointer<UInt64>) -> Int64? {
         let column: IntegerColumn
         switch kind {
@@ -83,7 +85,7 @@ extension IntegerAggregation {
         return self.columns.firstIndex(of: column).map { unsafe Int64(bitPattern: payload[$0]) }
     }
 
-    /// What a row's columns say, as a state that takes any value from then on.
+    /// Converts a row's columns to a full state, which accepts values of any type.
     func state(of payload: UnsafePointer<UInt64>) -> AggregateState {
         var state = AggregateState()
         var sum: Int64 = 0

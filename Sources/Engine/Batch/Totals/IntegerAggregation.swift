@@ -1,6 +1,6 @@
 internal import CKernels
 
-/// How one 64-bit column of an aggregation takes a new value.
+/// The operation with which a 64-bit column of an aggregation absorbs a new value.
 package enum IntegerColumn: UInt8, Hashable, Sendable {
     case count
     case sum
@@ -8,10 +8,12 @@ package enum IntegerColumn: UInt8, Hashable, Sendable {
     case maximum
 }
 
-/// Aggregates integers by key in 64-bit columns: the form that most jobs need and that runs at memory speed.
+/// A table that aggregates integers by key in 64-bit columns.
 ///
-/// What doesn't fit (a sum beyond 64 bits, a value that isn't an integer) is refused without a change, and the owner goes
-/// on with a ``StateAggregation``.
+/// Most jobs need only this form, which runs at memory speed.
+///
+/// A non-integer value or a sum that overflows 64 bits is rejected without changing the table, and the owner then
+/// switches to a ``StateAggregation``.
 @safe
 package struct IntegerAggregation: ~Copyable {
     package let columns: [IntegerColumn]
@@ -19,7 +21,9 @@ package struct IntegerAggregation: ~Copyable {
     var long: KeyTable
     var longKeys = ByteStore()
 
-    /// Rows whose slots are being fetched while one is added; a power of two.
+    /// The number of rows whose slots are prefetched while one row is added.
+    ///
+    /// It is a power of two.
     private static let aheadCount = 32
 
     package init(columns: [IntegerColumn]) {
@@ -38,9 +42,9 @@ package struct IntegerAggregation: ~Copyable {
         self.longKeys.removeAll()
     }
 
-    /// Adds `delta` to the only column, a count or sum, for every slice of `column`.
+    /// Adds `delta` to the single count or sum column for every slice of `column`.
     ///
-    /// - Returns: The number of slices taken: fewer than all where a sum would overflow at the next one.
+    /// Returns the number of slices added. It stops early at a slice whose sum would overflow.
     mutating func add(_ column: TextSlices, delta: Int64) -> Int {
         if let keys = unsafe column.keys {
             return self.addRows(column.count) { row in
@@ -64,9 +68,9 @@ package struct IntegerAggregation: ~Copyable {
         }
     }
 
-    /// Adds one value to the only column, a count or sum, for the key of each selected row.
+    /// Adds a value to the single count or sum column for the key of each selected row.
     ///
-    /// - Returns: The number of rows taken: fewer than all where a sum would overflow at the next one, or a key is long.
+    /// Returns the number of rows added. It stops early at a row whose sum would overflow or whose key is long.
     @inline(__always)
     mutating func add(_ selection: Selection, key: (Int) -> KeyWords?, delta: (Int) -> Int64) -> Int {
         self.addRows(selection.count) { position in
@@ -78,10 +82,12 @@ package struct IntegerAggregation: ~Copyable {
         }
     }
 
-    /// Stands in for a key that the table of short keys doesn't take: it is in no slot, not even in a free one.
+    /// A sentinel for a key that does not belong in the table of short keys.
+    ///
+    /// It matches no slot, not even a free one.
     private static var elsewhere: KeyWords { KeyWords(a: 1, b: 0) }
 
-    /// A row whose slot is being fetched.
+    /// A row whose slot is being prefetched.
     private struct Waiting: BitwiseCopyable {
         let key: KeyWords
         let hash: UInt64
@@ -93,13 +99,12 @@ package struct IntegerAggregation: ~Copyable {
         }
     }
 
-    /// Adds to the only column, row by row, while the slots of the rows behind are being fetched.
+    /// Adds rows to the single column one at a time, while prefetching the slots of later rows.
     ///
-    /// In batches, memory would be idle while one is added, and the processor while the slots of the next are asked for.
-    /// `elsewhere` takes a row whose key stands for that, and answers false where it can't.
+    /// With separate batches, memory would be idle while a batch is added, and the processor while the next is
+    /// prefetched. The `elsewhere` closure handles a row whose key is the sentinel, and returns false if it cannot.
     ///
-    /// - Returns: The number of rows taken: fewer than all where a sum would overflow at the next one, or that can't be
-    ///   taken elsewhere.
+    /// Returns the number of rows added. It stops early at a row whose sum would overflow or that `elsewhere` rejects.
     @inline(__always)
     private mutating func addRows(
         _ count: Int,
@@ -165,10 +170,12 @@ package struct IntegerAggregation: ~Copyable {
         unsafe self.short.payload(of: key, hash: hash)
     }
 
-    /// Adds pairs to the only column, a count or sum; ``prefetch(_:_:)`` was called for them a while ago.
+    /// Adds pairs to the single count or sum column.
     ///
-    /// - Returns: The first pair that wasn't taken: before the end of the range where its value is no integer or a sum
-    ///   would overflow; nil where the columns are others.
+    /// ``prefetch(_:_:)`` should have been called for them earlier.
+    ///
+    /// Returns the index of the first pair whose value is not an integer or whose sum would overflow, or else the end
+    /// of the range. Returns nil if the table has other columns.
     mutating func addToColumn(_ pairs: borrowing PairBuffer, _ range: Range<Int>) -> Int? {
         guard self.columns.count == 1 else { return nil }
         switch self.columns[0] {
@@ -203,7 +210,7 @@ package struct IntegerAggregation: ~Copyable {
         return range.upperBound
     }
 
-    /// The payload of a key that is long or new.
+    /// Returns the payload of a key that is long or new.
     @inline(never)
     private mutating func payload(
         of key: KeyWords,
@@ -215,7 +222,7 @@ package struct IntegerAggregation: ~Copyable {
         return unsafe self.payload(of: key, hash: hash, longKey: longKey)
     }
 
-    /// Fetches the slots of pairs that are soon added.
+    /// Prefetches the slots of pairs that will be added soon.
     func prefetch(_ pairs: borrowing PairBuffer, _ range: Range<Int>) {
         let keys = unsafe pairs.keys
         let table = self.short.view

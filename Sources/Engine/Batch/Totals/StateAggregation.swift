@@ -1,8 +1,9 @@
 internal import WireFormat
 
-/// Aggregates values of any type by key: one ``AggregateState`` for each key.
+/// A table that aggregates values of any type, with one ``AggregateState`` per key.
 ///
-/// Memory: a slot, a state of ``AggregateState/totalsBytes`` or all its bytes, and the bytes of long keys and of text among the extremes.
+/// Memory per key: a slot, a state (only ``AggregateState/totalsBytes`` if minimum and maximum are not tracked), and
+/// the bytes of a long key and of any text in the minimum and maximum.
 @safe
 struct StateAggregation: ~Copyable {
     var short = KeyTable(payloadWordCount: 1, hasAddress: false)
@@ -10,7 +11,9 @@ struct StateAggregation: ~Copyable {
     private var store = ByteStore()
     private let keepsExtremes: Bool
 
-    /// Extremes are kept where anybody will ask for the smallest and the largest value.
+    /// Creates a table.
+    ///
+    /// Set `keepsExtremes` if the minimum or maximum will be needed.
     init(keepsExtremes: Bool = true) {
         self.keepsExtremes = keepsExtremes
     }
@@ -19,12 +22,14 @@ struct StateAggregation: ~Copyable {
     var bytes: Int { self.short.bytes + self.long.bytes + self.store.usedBytes }
     var bytesAtNextGrowth: Int { self.bytes + 2 * max(self.short.bytes, self.long.bytes) }
 
-    /// Takes a value; text is copied if the state keeps it.
+    /// Adds a value.
+    ///
+    /// Its text is copied if the state retains it.
     mutating func add(_ value: Value, to key: KeyWords, longKey: UnsafeRawPointer?) {
         unsafe self.add(value, to: self.state(of: key, longKey: longKey))
     }
 
-    /// Takes a value into a state that ``state(of:longKey:)`` gave.
+    /// Adds a value to a state that ``state(of:longKey:)`` returned.
     mutating func add(_ value: Value, to address: UnsafeMutableRawPointer) {
         let state = unsafe address.assumingMemoryBound(to: AggregateState.self)
         guard self.keepsExtremes else {
@@ -36,7 +41,7 @@ struct StateAggregation: ~Copyable {
         unsafe self.keepTexts(of: &state.pointee, from: value)
     }
 
-    /// Takes what another subtask aggregated.
+    /// Merges a state that another subtask aggregated.
     mutating func merge(_ other: AggregateState, into key: KeyWords, longKey: UnsafeRawPointer?) {
         let address = unsafe self.state(of: key, longKey: longKey)
         var state = unsafe self.load(address)
@@ -52,14 +57,14 @@ struct StateAggregation: ~Copyable {
         unsafe address.storeBytes(of: state, as: AggregateState.self)
     }
 
-    /// The state at an address that ``state(of:longKey:)`` gave.
+    /// Loads the state at an address that ``state(of:longKey:)`` returned.
     @inline(__always)
     func load(_ address: UnsafeRawPointer) -> AggregateState {
         self.keepsExtremes
             ? unsafe address.load(as: AggregateState.self) : unsafe AggregateState(totalsAt: address)
     }
 
-    /// A copy of text that isn't held already.
+    /// Copies text into the store, unless it is already held there.
     private mutating func kept(_ text: Bytes?, unless held: Bytes?) -> Bytes? {
         guard let text else { return nil }
         if let held, unsafe held.start == text.start { return nil }
@@ -81,7 +86,7 @@ struct StateAggregation: ~Copyable {
         return unsafe Bytes(start: UnsafePointer(target.assumingMemoryBound(to: UInt8.self)), count: text.count)
     }
 
-    /// Where the state of a key lies, until all are removed.
+    /// Returns the address of a key's state, which is valid until the table is emptied.
     mutating func state(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutableRawPointer {
         let payload: UnsafeMutablePointer<UInt64>
         if let longKey = unsafe longKey {
@@ -100,9 +105,9 @@ struct StateAggregation: ~Copyable {
         return unsafe UnsafeMutableRawPointer(bitPattern: UInt(payload[0])).unsafelyUnwrapped
     }
 
-    /// Room for a state, which is empty.
+    /// Allocates an empty state.
     private mutating func reserveState() -> UnsafeMutableRawPointer {
-        // Two states without extremes lie in as many lines of the cache.
+        // A state without minimum and maximum occupies exactly one cache line.
         let bytes = self.keepsExtremes ? MemoryLayout<AggregateState>.size : AggregateState.totalsBytes
         let address = unsafe self.store.reserve(bytes, alignment: ByteStore.lineBytes, slack: 0)
         if self.keepsExtremes {

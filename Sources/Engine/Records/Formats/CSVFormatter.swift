@@ -1,26 +1,27 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// Writes pairs and records as lines of separated fields.
+/// A formatter that writes pairs and records as lines of delimited fields.
 ///
-/// Where the dialect has a header, a part begins with the names of its columns: the first record that is written decides
-/// how many there are, and what the fields of maps are called. Such lines end in a newline, as those of other programs
-/// that write names do, and all others as RFC 4180 has it.
+/// If the dialect has a header, each part starts with the column names. The first record determines the number of
+/// columns and, if it is a map, their names. With a header, lines end in a newline, as in other tools that write
+/// headers. Without one, they end in CRLF, as RFC 4180 specifies.
 struct CSVFormatter {
     private let dialect: CSVDialect
     private let separator: UInt8
 
-    /// Columns of the part; nil where its first record is still to come.
+    /// The number of columns in the part, or nil before its first record.
     private var columnCount: Int?
 
-    /// The names of the fields of maps, where the first record had one.
+    /// The field names, if the first record was a map.
     private var fieldNames: [String] = []
 
-    /// Whether the elements of a key that is a list have a column each.
+    /// Whether each element of a list key gets its own column.
     private var spreadsKey = false
     private var keyCount = 0
 
-    /// How the last record differed from the header, after ``ValueWalkError/unlikeHeader``.
+    /// A description of how the last record differed from the header, set when ``ValueWalkError/unlikeHeader`` is
+    /// thrown.
     private(set) var mismatch = ""
 
     private let warnings: DataWarnings?
@@ -35,7 +36,7 @@ struct CSVFormatter {
 
     mutating func beginPart() { self.columnCount = nil }
 
-    /// Appends the key, then the value, or each element of a list.
+    /// Appends the key and then the value, with one field per element if the value is a list.
     mutating func append(key: Value, value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         guard self.dialect.hasHeader else {
             try self.appendField(key, to: &buffer)
@@ -84,21 +85,24 @@ struct CSVFormatter {
         buffer.append(UInt8(ascii: "\n"))
     }
 
-    /// What a line has whose only field is empty: readers pass over those that have nothing.
+    /// The text of a line whose only field is empty.
+    ///
+    /// It is quoted because readers skip blank lines.
     private static let emptyField: StaticString = "\"\""
 
     // MARK: Names
 
     private static func fieldCount(of value: Value) -> Int { value.has(.map) || value.has(.list) ? value.count : 1 }
 
-    /// A list is spread over columns if the program names that many, or writes the key as a list of that length.
+    /// Returns whether a list key is spread over columns, which it is if the program names that many or writes the key
+    /// as a list of that length.
     private func shouldSpread(_ key: Value, before value: Value) -> Bool {
         guard key.has(.list) else { return false }
         if let names = self.dialect.names { return key.count > 1 && names.count != 1 + Self.fieldCount(of: value) }
         return self.dialect.emittedNames?.keyParts?.count == key.count
     }
 
-    /// Writes the names before the first row, and sees that every other one has as many fields.
+    /// Writes the header before the first row, and checks that every later row has the same number of fields.
     private mutating func beginRow(keyCount: Int, _ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         let count = keyCount + Self.fieldCount(of: value)
         if let columnCount = self.columnCount {
@@ -162,7 +166,9 @@ struct CSVFormatter {
         return names
     }
 
-    /// Appends the fields of a value and the line's end; those of a map in the order of the names.
+    /// Appends the fields of a value and the line terminator.
+    ///
+    /// The fields of a map are written in header order.
     private mutating func endRow(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         switch value.tag {
         case .list: try self.appendFields(value.elements, isFirst: true, to: &buffer)
@@ -203,7 +209,7 @@ struct CSVFormatter {
         self.append(field: field.bytes, to: &buffer)
     }
 
-    /// Text as it is, collections as JSON.
+    /// Appends a string unchanged, and a collection as JSON.
     private static func append(_ value: Value, to field: inout ByteBuffer) throws(ValueWalkError) {
         switch value.tag {
         case .string, .symbol, .keyword: field.append(value.text)

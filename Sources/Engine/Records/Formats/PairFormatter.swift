@@ -2,14 +2,14 @@ package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// Writes pairs as the lines of an output.
+/// A formatter that writes pairs as the lines of an output.
 ///
 /// | format | a pair                                                                                       |
 /// | ------ | -------------------------------------------------------------------------------------------- |
 /// | text   | `key TAB value`; tab, newline, carriage return and backslash escaped; collections as JSON    |
 /// | json   | `{"key":…,"value":…}`                                                                        |
 /// | csv    | the key, then the value, or each element of a list value, as fields (``CSVFormatter``)       |
-/// | bytes  | the text of the value as it is                                                               |
+/// | bytes  | the text of the value, unchanged                                                             |
 /// | stored | a frame of ``StoredRecord``                                                                  |
 package struct PairFormatter: ~Copyable {
     private let format: RecordFormat
@@ -35,7 +35,7 @@ package struct PairFormatter: ~Copyable {
         return .connector(ConnectorError(.user, retry: .never, message))
     }
 
-    /// What comes next is the beginning of another part.
+    /// Starts a new output part.
     mutating func beginPart() { self.csv.beginPart() }
 
     package var content: SinkContent {
@@ -49,19 +49,19 @@ package struct PairFormatter: ~Copyable {
 
     var count: Int { self.buffer.count }
 
-    /// Forgets what was handed over; memory that one long line needed is given back.
+    /// Clears the buffer after it has been written, and frees any extra memory that a long line needed.
     mutating func removeAll() {
         self.buffer.removeAll(capacityLimit: Self.keptBytes)
     }
 
-    /// Memory that is kept from one batch of lines to the next.
+    /// The capacity that is retained from one batch of lines to the next.
     private static let keptBytes = 1 << 20
 
     @inline(__always)
     mutating func append(key: Value, value: Value) throws(ValueWalkError) {
         switch self.format {
         case .text:
-            // At once, so that a long line isn't moved to a larger buffer halfway.
+            // Reserve the whole line first, so that a long line is not moved to a larger buffer partway through.
             self.buffer.reserve((key.isText ? key.count : 0) + (value.isText ? value.count : 0) + 2)
             try self.appendText(key)
             self.buffer.append(UInt8(ascii: "\t"))
@@ -101,7 +101,9 @@ package struct PairFormatter: ~Copyable {
         try text.append(value, to: &self.buffer)
     }
 
-    /// A value alone: text as it is, in CSV a field for each element of a list or value of a map.
+    /// Appends a value without a key.
+    ///
+    /// A string is written unchanged. In CSV, each element of a list or value of a map is a field.
     mutating func append(record: Value) throws(ValueWalkError) {
         switch self.format {
         case .text:

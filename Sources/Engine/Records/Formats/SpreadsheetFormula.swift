@@ -1,15 +1,19 @@
-/// Recognises text that a spreadsheet would evaluate when it opens a CSV file.
+/// A detector of text that a spreadsheet would evaluate when it opens a CSV file.
 enum SpreadsheetFormula {
-    /// One bit for each of `=`, `+`, `-`, tab and carriage return; `@` is the next byte after these 64.
+    /// A bit set of `=`, `+`, `-`, tab and carriage return.
+    ///
+    /// `@` is byte 64, so it is tested separately.
     private static let firstBytes: UInt64 = 1 << 61 | 1 << 43 | 1 << 45 | 1 << 9 | 1 << 13
 
-    /// A test of the first byte, which is cheap enough for every field.
+    /// Tests only the first byte, which is cheap enough for every field.
     @inline(__always)
     static func mayMatch(_ text: Bytes) -> Bool {
         text.count > 1 && (text[0] < 64 ? Self.firstBytes &>> UInt64(text[0]) & 1 != 0 : text[0] == UInt8(ascii: "@"))
     }
 
-    /// Whether the text is a formula; a number with a sign is not.
+    /// Returns whether the text is a formula.
+    ///
+    /// A signed number is not.
     static func matches(_ text: Bytes) -> Bool { self.mayMatch(text) && CellClass(text)?.isNumeric != true }
 
     static func warning(about text: Bytes) -> String {

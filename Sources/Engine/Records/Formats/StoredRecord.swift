@@ -1,13 +1,16 @@
 /// The records that jobs exchange with maps, queues and actors, as ``ValueCodec`` encodes them.
 package enum StoredRecord {
-    /// A frame of a batch job's output starts with the lengths of its key and its value, 4 bytes each.
+    /// The size of a frame header in a batch job's output, which holds the lengths of the key and the value in 4 bytes
+    /// each.
     ///
-    /// A key of length 0 stands for none.
+    /// A key length of 0 means that there is no key.
     package static let frameHeaderBytes = 8
 
-    /// Appends the key, if there is one, and then the value; returns the length of the key.
+    /// Appends the key, if there is one, and then the value.
     ///
-    /// A record without a key may name one in its field `:key`.
+    /// Returns the length of the key.
+    ///
+    /// A record without a key may supply one in its `:key` field.
     static func append(key: Value, value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) -> Int {
         let start = buffer.count
         let key = key.has(.nil) ? self.keyField(of: value) : key
@@ -43,7 +46,9 @@ package enum StoredRecord {
 
     package static func isNil(_ value: [UInt8]) -> Bool { value.count == 1 && value[0] == ValueCodec.Mark.nil }
 
-    /// Returns the message that `!` sends for a value: a symbol or keyword is a message without arguments.
+    /// Returns the message that `!` sends for a value.
+    ///
+    /// A symbol or keyword becomes a message without arguments.
     package static func message(_ value: [UInt8]) -> [UInt8] {
         guard value.first == ValueCodec.Mark.symbol || value.first == ValueCodec.Mark.keyword else { return value }
         var bytes = [ValueCodec.Mark.list, 1, 0, 0, 0]
@@ -63,7 +68,7 @@ package enum StoredRecord {
         self.appendNested(value ?? [ValueCodec.Mark.nil], to: &bytes)
     }
 
-    /// Inside a collection, a string has its length after its mark.
+    /// Appends a value as an element of a collection, where a string has its length after its mark.
     private static func appendNested(_ value: [UInt8], to bytes: inout [UInt8]) {
         switch value.first {
         case ValueCodec.Mark.string, ValueCodec.Mark.keyword, ValueCodec.Mark.symbol, ValueCodec.Mark.longInteger:

@@ -1,23 +1,23 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// Turns what a stream's reduce emits into the records of its sink.
+/// A formatter that converts the output of a stream's reduce into the records of its sink.
 ///
-/// | form     | key                                    | value                                                    |
-/// | -------- | -------------------------------------- | -------------------------------------------------------- |
-/// | lines    | none                                   | the line of ``PairFormatter``; a record alone: JSON      |
-/// | lines of records | none                           | the record alone: JSON where it is a map, else as the format writes it |
-/// | messages | the text of the emitted key, or of its group's where that is nil | the value alone: text, or JSON |
+/// | form             | key                                        | value                                          |
+/// | ---------------- | ------------------------------------------ | ---------------------------------------------- |
+/// | lines            | none                                       | the ``PairFormatter`` line; JSON without a key |
+/// | lines of records | none                                       | JSON for a map, otherwise the sink's format    |
+/// | messages         | the emitted key as text, or else group key | only the value, as text or JSON                |
 struct StreamFormatter: ~Copyable {
     private let form: OutputForm
     private let format: RecordFormat
 
-    /// What is emitted.
+    /// The kind of data that the stream emits.
     enum Content {
         case pairs
-        /// Maps with all that there is to say, whose key only tells where they go.
+        /// Self-contained maps, whose key only determines their destination.
         case groups
-        /// Any values, without keys.
+        /// Arbitrary values without keys.
         case records
     }
 
@@ -56,10 +56,12 @@ struct StreamFormatter: ~Copyable {
         }
     }
 
-    /// Whether a record that is a map is written as a line of nothing but its JSON.
+    /// Whether a record that is a map is written as a line that contains only its JSON.
     var writesRecordLines: Bool { self.form == .lines && self.writesMapsAsJSON }
 
-    /// Appends a record whose JSON `write` appends; where that throws, nothing is appended.
+    /// Appends a record whose JSON is produced by `write`.
+    ///
+    /// If `write` throws, nothing is appended.
     @inline(__always)
     mutating func appendJSON(
         key: Value,
@@ -144,7 +146,7 @@ struct StreamFormatter: ~Copyable {
         Self.append(messageKey, payload, timestamp, to: block)
     }
 
-    /// Text as it is, numbers in digits, collections as JSON.
+    /// Appends a string unchanged, a number in decimal, and a collection as JSON.
     private static func append(text value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         switch value.tag {
         case .nil: return
@@ -166,6 +168,6 @@ struct StreamFormatter: ~Copyable {
         )
     }
 
-    /// Memory that is kept from one record to the next.
+    /// The capacity that is retained from one record to the next.
     private static let keptBytes = 1 << 20
 }

@@ -1,4 +1,6 @@
-/// Bytes that stay where they were put until all are forgotten: the long keys of a table.
+/// A bump allocator whose bytes never move until all are freed.
+///
+/// It holds the long keys of a table.
 @safe
 struct ByteStore: ~Copyable {
     private(set) var usedBytes = 0
@@ -7,11 +9,13 @@ struct ByteStore: ~Copyable {
 
     private static let chunkBytes = 256 << 10
 
-    /// Bytes of the first chunk, since stores that stay small are many; those behind it are larger by and by.
+    /// The size of the first chunk, which is configurable because many stores stay small.
+    ///
+    /// Later chunks grow gradually.
     private let firstChunkBytes: Int
     private static let chunkGrowth = 4
 
-    /// Bytes of a line of the cache.
+    /// The size of a cache line in bytes.
     static let lineBytes = 64
 
     init(firstChunkBytes: Int = Self.chunkBytes) {
@@ -23,14 +27,18 @@ struct ByteStore: ~Copyable {
         for index in 0..<(unsafe self.chunks.count) { unsafe self.chunks[index].deallocate() }
     }
 
-    /// Copies `count` bytes and returns where they lie; 16 bytes from there may be read.
+    /// Copies `count` bytes and returns their address.
+    ///
+    /// It is safe to read 16 bytes from that address.
     mutating func store(_ bytes: UnsafeRawPointer, count: Int) -> UnsafeMutableRawPointer {
         let target = unsafe self.reserve(count)
         unsafe target.copyMemory(from: bytes, byteCount: count)
         return unsafe target
     }
 
-    /// Room for `count` bytes, behind which `slack` more may be read; the alignment is a power of two up to ``lineBytes``.
+    /// Allocates `count` bytes, followed by `slack` readable bytes.
+    ///
+    /// The alignment must be a power of two up to ``lineBytes``.
     mutating func reserve(_ count: Int, alignment: Int = 16, slack: Int = 16) -> UnsafeMutableRawPointer {
         let rounded = (count + slack + 15) & ~15
         self.cursor = (self.cursor + alignment - 1) & ~(alignment - 1)
@@ -47,7 +55,7 @@ struct ByteStore: ~Copyable {
         return unsafe chunk + self.cursor
     }
 
-    /// Whether an address lies in it.
+    /// Returns whether an address is inside the store.
     ///
     /// - Complexity: O(chunks).
     func holds(_ address: UnsafeRawPointer) -> Bool {

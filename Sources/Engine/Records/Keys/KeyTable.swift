@@ -2,16 +2,16 @@ internal import CKernels
 
 /// An open-addressing hash table from keys to a fixed number of 64-bit words.
 ///
-/// A slot is `[a, b, payload…]`, or `[a, b, address, payload…]` in a table of long keys, where `address` is that of the
-/// key's bytes. Slots are probed linearly and never removed one by one. Memory: `slotBytes` times a power of two, at most
-/// half full, or five eighths where slots are wider than a cache line, or three quarters where it is dense; while it grows, the
-/// old slots exist beside the new ones.
+/// A slot is `[a, b, payload…]`, or `[a, b, address, payload…]` in a table of long keys, where `address` points to the
+/// key's bytes. Slots are probed linearly and are never removed individually.
 ///
-/// The table gets faster, not only larger keys per second, when a batch of keys is hashed and prefetched before the
-/// first is looked up: see ``prefetch(_:)``.
+/// Memory: `slotBytes` times a power of two. The maximum load is one half, five eighths if slots are wider than a cache
+/// line, or three quarters in a dense table. While the table grows, the old and new slots coexist.
+///
+/// Lookups are faster if a batch of keys is hashed and prefetched first: see ``prefetch(_:)``.
 @safe
 package struct KeyTable: ~Copyable {
-    /// Slots begin here.
+    /// The address of the first slot.
     @usableFromInline
     var slots: UnsafeMutableRawPointer
 
@@ -20,15 +20,17 @@ package struct KeyTable: ~Copyable {
     let slotBytes: Int
     private(set) var growthCount: Int
 
-    /// So many eighths of the slots are in use when it grows.
+    /// The load, in eighths, at which the table grows.
     private let fullEighths: Int
 
-    /// Offset of the payload in a slot.
+    /// The offset of the payload in a slot.
     let payloadOffset: Int
 
     package static let slotCountInitial = 1 << 10
 
-    /// `isDense`: Whether new memory costs more than looking at some more slots, as where a table lives shortly.
+    /// Creates an empty table.
+    ///
+    /// Set `isDense` if allocating memory costs more than longer probes, as in a short-lived table.
     package init(
         payloadWordCount: Int,
         hasAddress: Bool,
@@ -39,7 +41,7 @@ package struct KeyTable: ~Copyable {
         self.payloadOffset = hasAddress ? 24 : 16
         self.slotBytes = self.payloadOffset + 8 * payloadWordCount
         self.mask = UInt64(slotCount - 1)
-        // Where slots are wide, free ones cost more than looking at a few more.
+        // With wide slots, free slots cost more than slightly longer probes.
         self.fullEighths = isDense ? Self.denseEighths : self.slotBytes > 64 ? 5 : 4
         self.growthCount = Self.growthCount(slotCount, fullEighths: self.fullEighths)
         unsafe self.slots = Self.allocate(slotCount * self.slotBytes)
@@ -47,12 +49,12 @@ package struct KeyTable: ~Copyable {
 
     private static let denseEighths = 6
 
-    /// Keys with which a table of so many slots grows.
+    /// Returns the number of keys at which a table with `slotCount` slots grows.
     private static func growthCount(_ slotCount: Int, fullEighths: Int) -> Int {
         slotCount / 8 * fullEighths + slotCount % 8 / 2
     }
 
-    /// Slots of the smallest dense table in which so many keys have room, of at least `least` slots.
+    /// Returns the slot count of the smallest dense table that holds `count` keys, but no less than `least`.
     static func denseSlotCount(forKeys count: Int, least: Int) -> Int {
         var slots = least
         while Self.growthCount(slots, fullEighths: Self.denseEighths) <= count, slots < 1 << 40 { slots *= 2 }
@@ -63,10 +65,10 @@ package struct KeyTable: ~Copyable {
         unsafe weir_table_free(self.slots, self.bytes)
     }
 
-    /// Bytes that the slots take.
+    /// The size of all slots in bytes.
     package var bytes: Int { (Int(self.mask) + 1) * self.slotBytes }
 
-    /// Bytes that the table will take, old slots included, while it next grows.
+    /// The peak size in bytes during the next growth, including the old slots.
     package var bytesAtNextGrowth: Int { self.bytes * 3 }
 
     package var isAboutToGrow: Bool { self.count + 1 >= self.growthCount }
@@ -79,18 +81,18 @@ package struct KeyTable: ~Copyable {
     @inline(__always)
     package func prefetch(_ hash: UInt64) { self.view.prefetch(hash) }
 
-    /// The same, to the last line of a payload.
+    /// Prefetches a whole slot, up to the last cache line of its payload.
     @inline(__always)
     func prefetchAll(_ hash: UInt64) {
         let slot = unsafe self.slot(hash & self.mask)
         for offset in stride(from: 0, to: self.slotBytes + 63, by: 64) { unsafe weir_prefetch(slot + offset) }
     }
 
-    /// Where the slots lie until the table next grows.
+    /// A view of the slots, which is valid until the table next grows.
     @inline(__always)
     var view: KeyTableView { unsafe KeyTableView(slots: self.slots, mask: self.mask, slotBytes: self.slotBytes) }
 
-    /// The payload of a short key, zeroed if the key is new.
+    /// Returns the payload of a short key, which is zeroed if the key is new.
     @inline(__always)
     package mutating func payload(of key: KeyWords, hash: UInt64) -> UnsafeMutablePointer<UInt64> {
         var index = hash & self.mask
@@ -123,10 +125,10 @@ package struct KeyTable: ~Copyable {
         return unsafe words + 2
     }
 
-    /// The slot of a long key, found by its words and then its bytes.
+    /// Finds or inserts a long key, comparing its words and then its bytes, and returns the words of its slot.
     ///
-    /// - Returns: The slot's words, of which the third is the address of the key's bytes: 0 if the key is new, and the
-    ///   caller must then store one.
+    /// The third word is the address of the key's bytes. It is 0 if the key is new, and the caller must then store an
+    /// address.
     package mutating func longSlot(
         of key: KeyWords,
         bytes: UnsafeRawPointer,
@@ -136,7 +138,8 @@ package struct KeyTable: ~Copyable {
         while true {
             let words = unsafe self.slot(index).assumingMemoryBound(to: UInt64.self)
             if unsafe words[1] == 0 {
-                // Only for a new key: whoever looks for one that is there may be in the middle of a walk.
+                // Grow only for a new key, because a caller that looks up an existing key may be iterating over the
+                // table.
                 if self.isAboutToGrow {
                     self.grow()
                     return unsafe self.longSlot(of: key, bytes: bytes, hash: hash)
@@ -185,13 +188,13 @@ package struct KeyTable: ~Copyable {
         }
     }
 
-    /// Makes room for so many more keys: until they are there, no slot moves.
+    /// Reserves capacity for `more` keys, so that no slot moves while they are inserted.
     @inline(__always)
     mutating func reserve(_ more: Int) {
         if self.count &+ more >= self.growthCount { self.grow(for: more) }
     }
 
-    /// Forgets every key and gives memory back.
+    /// Removes all keys and frees the memory.
     package mutating func removeAll() {
         unsafe weir_table_free(self.slots, self.bytes)
         self.mask = UInt64(Self.slotCountInitial - 1)
@@ -230,24 +233,25 @@ package struct KeyTable: ~Copyable {
 
     private static func allocate(_ bytes: Int) -> UnsafeMutableRawPointer {
         guard let memory = unsafe weir_table_allocate(bytes) else {
-            // The job's memory limit is far below what the system refuses; past it there is nothing left to decide.
+            // The job's memory limit is far below the point at which the system refuses memory, so there is no way to
+            // recover.
             fatalError("can't allocate a table of \(bytes) bytes: the system is out of memory")
         }
         return unsafe memory
     }
 }
 
-/// Where the slots of a table of short keys lie until it next grows.
+/// A view of the slots of a table of short keys, which is valid until the table next grows.
 ///
-/// A loop that keeps this copy in a local variable keeps it in processor registers: what it stores into slots can't change
-/// it, as it could change the table itself for all that the compiler knows.
+/// A loop that holds this view in a local variable can keep it in registers. The compiler must assume that a store into
+/// a slot could modify the table itself, but knows that it cannot modify the copy.
 @safe
 struct KeyTableView {
     fileprivate let slots: UnsafeMutableRawPointer
     fileprivate let mask: UInt64
     fileprivate let slotBytes: Int
 
-    /// A table of so many bytes stays in a cache near enough that fetching ahead costs more than it saves.
+    /// The size below which a table stays in a cache so fast that prefetching costs more than it saves.
     private static let cachedBytes = 256 << 10
 
     var isCached: Bool { Int(self.mask) &* self.slotBytes < Self.cachedBytes }
@@ -257,7 +261,7 @@ struct KeyTableView {
         unsafe (self.slots + Int(truncatingIfNeeded: index) &* self.slotBytes).assumingMemoryBound(to: UInt64.self)
     }
 
-    /// Fetches a slot and its payload, which may lie on the next line of the cache.
+    /// Prefetches a slot and its payload, which may be on the next cache line.
     @inline(__always)
     func prefetch(_ hash: UInt64) {
         let slot = unsafe self.slot(hash & self.mask)
@@ -265,7 +269,7 @@ struct KeyTableView {
         unsafe weir_prefetch(slot + 2)
     }
 
-    /// The payload of a short key; nil where the table doesn't have it.
+    /// Returns the payload of a short key, or nil if the table does not contain the key.
     @inline(__always)
     func payload(of key: KeyWords, hash: UInt64) -> UnsafeMutablePointer<UInt64>? {
         var index = hash & self.mask

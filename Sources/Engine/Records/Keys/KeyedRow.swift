@@ -1,11 +1,13 @@
-/// A key of a table or run, where it lies, with what belongs to it.
+/// A key and its payload, borrowed from a table or a run.
 @safe
 package struct KeyedRow {
     package let key: KeyWords
-    /// The key's bytes where it is long.
+    /// The bytes of the key, if it is long.
     package let longKey: UnsafeRawPointer?
     package let payload: UnsafeRawPointer
-    /// Where a short key's two words lie in a table, if they do: its bytes needn't be copied to be looked at.
+    /// The address of a short key's two words, if they are in a table.
+    ///
+    /// It allows the bytes to be read without copying.
     private let words: UnsafeRawPointer?
 
     init(
@@ -20,16 +22,20 @@ package struct KeyedRow {
         unsafe self.words = words
     }
 
-    /// The key as the language sees it: text points into this row or the table, other values are built in `arena`.
+    /// Returns the key as a language value.
     ///
-    /// - Throws: The bytes aren't a value, or the arena is full.
+    /// Text is borrowed from this row or the table, and other values are built in `arena`.
+    ///
+    /// Throws if the bytes are not a valid value or the arena is full.
     package func value(in arena: inout Arena) throws(ValueDecodingError) -> Value {
         let bytes = try self.bytes(in: &arena)
         return self.key.isText
             ? Value(.string, text: bytes) : try ValueCodec.decode(bytes, in: &arena, text: .borrowed)
     }
 
-    /// The key's text or encoding; short ones that lie in no table are copied into `arena`.
+    /// Returns the key's text or encoding.
+    ///
+    /// A short key that is not in a table is copied into `arena`.
     func bytes(in arena: inout Arena) throws(ValueDecodingError) -> Bytes {
         if let longKey = unsafe self.longKey {
             return unsafe Bytes(start: longKey.assumingMemoryBound(to: UInt8.self), count: self.key.count)
@@ -43,12 +49,12 @@ package struct KeyedRow {
     }
 }
 
-/// The order of keys in spilled runs and sorted output: that of `sort` on their values.
+/// The order of keys in spilled runs and sorted output, which matches the order of `sort` on their values.
 package enum KeyOrder {
-    /// What decides most comparisons: where prefixes differ, the keys are in the same order.
+    /// Returns a prefix that decides most comparisons: keys with different prefixes are ordered like their prefixes.
     ///
-    /// The first eight bytes of text, most significant first; 0 for what comes before all text, all ones for what comes
-    /// after it.
+    /// For text, it is the first eight bytes, most significant first. It is 0 for keys that sort before all text, and
+    /// all ones for keys that sort after it.
     static func prefix(of row: KeyedRow) -> UInt64 {
         let first = unsafe row.longKey.map { unsafe $0.loadUnaligned(as: UInt64.self) } ?? row.key.a
         if row.key.isText { return first.byteSwapped }
@@ -56,7 +62,7 @@ package enum KeyOrder {
         return mark < ValueCodec.Mark.string || mark == ValueCodec.Mark.longInteger ? 0 : .max
     }
 
-    /// Negative, zero or positive.
+    /// Returns a negative number, zero or a positive number if `left` is less than, equal to or greater than `right`.
     static func compare(_ left: KeyedRow, _ right: KeyedRow) -> Int {
         if left.key.isText, right.key.isText {
             if !left.key.isLong, !right.key.isLong { return Self.compareShortText(left.key, right.key) }
@@ -70,7 +76,7 @@ package enum KeyOrder {
     @inline(__always)
     static func compareShortText(_ left: KeyWords, _ right: KeyWords) -> Int {
         if left.a != right.a { return left.a.byteSwapped < right.a.byteSwapped ? -1 : 1 }
-        // The top byte, which becomes the lowest, is the length: it decides between padding and a real zero byte.
+        // The top byte, which becomes the lowest, holds the length. It distinguishes padding from a real zero byte.
         if left.b != right.b { return left.b.byteSwapped < right.b.byteSwapped ? -1 : 1 }
         return 0
     }

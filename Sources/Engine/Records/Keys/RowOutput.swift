@@ -1,13 +1,13 @@
 internal import CoreTypes
 package import WireFormat
 
-/// A full batch on its way to a subtask of the next stage.
+/// A full batch, and the subtask of the next stage to which it is addressed.
 package struct RoutedBatch {
     package let destination: Int
     package let batch: RecordBatch
 }
 
-/// How keys are dealt to the partitions of the output and to the subtasks that write them.
+/// The assignment of keys to output partitions, and of partitions to the subtasks that write them.
 package struct Routing: Sendable {
     package let keyGroupCount: Int
     package let partitionCount: Int
@@ -26,27 +26,31 @@ package struct Routing: Sendable {
             .partition(of: self.partitionCount, groupCount: self.keyGroupCount)
     }
 
-    /// The owner of a partition when they are dealt in contiguous ranges, as ``JobGraph/partitions(ofSubtask:)`` does.
+    /// Returns the subtask that owns a partition.
+    ///
+    /// Partitions are assigned in contiguous ranges, as in ``JobGraph/partitions(ofSubtask:)``.
     @inline(__always)
     package func subtask(ofPartition partition: Int) -> Int {
         ((partition + 1) * self.subtaskCount - 1) / self.partitionCount
     }
 }
 
-/// Collects rows into one batch per destination and queues those that are full.
+/// A buffer that collects rows into one batch per destination and queues the batches that are full.
 package struct RowOutput: ~Copyable {
     package let routing: Routing
     private let batchBytes: Int
     private var open: [RecordBatch?]
 
-    /// Batches that the owner must take before it adds more than one block's rows.
+    /// The full batches.
+    ///
+    /// The owner must take them before it adds more than one block's rows.
     package private(set) var ready: [RoutedBatch] = []
     package private(set) var rowCount = 0
 
-    /// Bytes of all batches that were queued.
+    /// The total size of all batches ever queued.
     package private(set) var queuedBytes = 0
 
-    /// Bytes of the batches in ``ready``.
+    /// The total size of the batches in ``ready``.
     package private(set) var readyBytes = 0
 
     package init(routing: Routing, batchBytes: Int) {
@@ -55,7 +59,7 @@ package struct RowOutput: ~Copyable {
         self.open = Array(repeating: nil, count: routing.subtaskCount)
     }
 
-    /// Adds a row and returns where its payload belongs.
+    /// Adds a row and returns the address at which to write its payload.
     @inline(__always)
     mutating func append(
         _ key: KeyWords,
@@ -72,7 +76,7 @@ package struct RowOutput: ~Copyable {
         return unsafe batch.append(key.a, key.b, key: longKey, keyBytes: keyBytes, payloadBytes: payloadBytes)
     }
 
-    /// Queues a batch of one row, behind what its destination got before.
+    /// Queues a single-row batch after all earlier rows for its destination.
     mutating func append(_ batch: RecordBatch, hash: UInt64) {
         let destination = self.routing.subtask(ofPartition: self.routing.partition(hash: hash))
         if let full = self.open[destination] { self.queue(full, for: destination) }
@@ -95,7 +99,7 @@ package struct RowOutput: ~Copyable {
         return batch
     }
 
-    /// Queues what is still open: at the end of the input.
+    /// Queues the partly filled batches at the end of the input.
     package mutating func flush() {
         for destination in self.open.indices {
             guard let batch = self.open[destination], batch.rowCount > 0 else { continue }

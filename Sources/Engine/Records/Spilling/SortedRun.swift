@@ -1,18 +1,22 @@
 internal import ConnectorKit
 package import WireFormat
 
-/// A spilled run: rows in the order of partition and key, all of one form.
+/// A spilled run, whose rows all have one form and are sorted by partition and key.
 package struct SortedRun: Sendable {
     let form: RecordBatch.Form
     let run: any SpillRun
 
-    /// How often what is in it was merged: runs of one level are merged together.
+    /// The number of times that the run's rows have been merged.
+    ///
+    /// Runs of the same level are merged together.
     let level: Int
 
-    /// The most bytes that a row here has: what is read back can't have more.
+    /// The size of the largest row written.
+    ///
+    /// A larger size on reading indicates corruption.
     let rowBytesMaximum: Int
 
-    /// The bytes of every payload where all have the same: 64-bit columns.
+    /// The size of every payload, if all have the same size because they are 64-bit columns.
     let payloadBytes: Int?
 
     package init(
@@ -29,18 +33,19 @@ package struct SortedRun: Sendable {
         self.payloadBytes = payloadBytes
     }
 
-    /// Bytes in memory while it is read, beyond a block.
+    /// The memory needed to read the run, in addition to one block.
     fileprivate var largeRowBytes: Int {
         self.rowBytesMaximum > SortedRunWriter.blockBytes ? self.rowBytesMaximum : 0
     }
 }
 
 extension [SortedRun] {
-    /// Bytes in memory, beyond a block for each, while all are read at once.
+    /// The memory needed to read all runs at the same time, in addition to one block each.
     var largeRowBytes: Int { self.reduce(0) { $0 + $1.largeRowBytes } }
 
-    /// The positions, ascending, of the two smallest runs that have large rows; nil where those of all runs fit in the
-    /// limit together.
+    /// Returns the indices, in ascending order, of the two smallest runs that have large rows.
+    ///
+    /// Returns nil if the large rows of all runs fit in the limit together.
     func lightestHeavyPair(bytesLimit: Int) -> [Int]? {
         guard self.largeRowBytes > bytesLimit else { return nil }
         let heavy = self.indices.filter { self[$0].largeRowBytes > 0 }
@@ -49,10 +54,10 @@ extension [SortedRun] {
     }
 }
 
-/// Writes rows that come in order.
+/// A writer for rows that arrive in sorted order.
 ///
-/// Rows are collected in blocks. One that is larger than a block is written in pieces from where it lies: its header, its
-/// key and its payload begin a block each, and no other row shares them.
+/// Rows are collected in blocks. A row that is larger than a block is written in pieces without copying: its header,
+/// key and payload each start a new block, which no other row shares.
 struct SortedRunWriter: ~Copyable {
     private let batch: RecordBatch
     private let writer: any SpillRunWriter
@@ -60,7 +65,7 @@ struct SortedRunWriter: ~Copyable {
     private var rowBytesMaximum = 0
     private var payloadBytes: Int?
 
-    /// Bytes of a block as a rule.
+    /// The usual size of a block in bytes.
     static let blockBytes = 128 << 10
 
     init(store: any SpillStore, form: RecordBatch.Form, level: Int = 0) throws(SpillError) {
@@ -148,16 +153,18 @@ struct SortedRunWriter: ~Copyable {
     }
 }
 
-/// A place in a run.
+/// A read position in a run.
 ///
-/// What is read is checked before it is used: a row that can't have been written is an error, not a trap.
+/// Rows are validated before they are used, so a corrupt row causes an error rather than a trap.
 @safe
 package final class RunCursor {
-    /// What changes with every row: behind a pointer, since fields of a class are checked for overlapping accesses.
+    /// The state that changes with every row.
+    ///
+    /// It is accessed through a pointer to avoid the exclusivity checks on class properties.
     @safe
     private struct Place {
         var row: UnsafeRawPointer
-        /// Bytes of the block from `row` on.
+        /// The number of bytes from `row` to the end of the block.
         var left = 0
         var partition = 0
     }
@@ -187,7 +194,7 @@ package final class RunCursor {
 
     var isAtEnd: Bool { unsafe self.place.pointee.left <= 0 }
 
-    /// The row here: valid until ``advance()``.
+    /// The current row, which is valid until the next ``advance()``.
     package var row: RecordRow { unsafe RecordRow(self.place.pointee.row) }
 
     package var keyed: KeyedRow { KeyedRow(self.row) }
@@ -203,7 +210,7 @@ package final class RunCursor {
     }
 
     private func load() throws(SpillError) {
-        // What one large row needed isn't kept for those behind it.
+        // Free the memory that a large row needed.
         if self.block.capacity > SpillLimits.blockBytes {
             self.block = SourceBlock(capacity: SortedRunWriter.blockBytes)
         }
@@ -218,13 +225,13 @@ package final class RunCursor {
         try self.check()
     }
 
-    /// Goes to the block's first row.
+    /// Moves to the block's first row.
     private func enterBlock() {
         unsafe self.place.pointee.row = UnsafeRawPointer(self.block.base)
         unsafe self.place.pointee.left = self.block.count
     }
 
-    /// Appends the blocks that a row larger than a block goes on in.
+    /// Appends the continuation blocks of a row that is larger than one block.
     private func assembleLargeRow() throws(SpillError) {
         let size = self.row.size
         guard size <= self.rowBytesMaximum else { throw Self.corrupt("a row is longer than any was") }
@@ -238,7 +245,9 @@ package final class RunCursor {
         }
     }
 
-    /// Refuses a row that can't have been written: the store's checksums make that a bug of ours or of the machine.
+    /// Rejects a corrupt row.
+    ///
+    /// Because the store has checksums, such a row indicates a bug or a hardware fault.
     private func check() throws(SpillError) {
         let place = unsafe self.place.pointee
         let left = unsafe UnsafeRawBufferPointer(start: place.row, count: place.left)
@@ -262,7 +271,9 @@ package final class RunCursor {
 }
 
 extension KeyWords {
-    /// Whether words and the number of key bytes behind them, which may come from anywhere, are those of a key.
+    /// Returns whether these words, followed by `keyBytes` bytes, form a valid key.
+    ///
+    /// The input may be untrusted.
     func isPossible(keyBytes: Int) -> Bool {
         switch self.kind {
         case KeyKind.longText, KeyKind.longEncoded: keyBytes == self.count && keyBytes > Self.inlineLimit
@@ -280,9 +291,9 @@ extension KeyedRow {
     }
 }
 
-/// Reads several runs as one, in order.
+/// A reader that merges several runs into one sorted sequence.
 package struct RunMerger: ~Copyable {
-    /// A cursor with what most comparisons are decided by.
+    /// A cursor, with the cached fields that decide most comparisons.
     private struct Entry {
         let partition: Int
         let prefix: UInt64
@@ -290,10 +301,10 @@ package struct RunMerger: ~Copyable {
     }
 
     private var cursors: [RunCursor]
-    /// A binary heap of the cursors that aren't at their end, smallest row first.
+    /// A binary min-heap of the cursors that are not exhausted.
     private var heap: [Entry] = []
 
-    /// Nothing to read.
+    /// Creates an empty merger.
     init() {
         self.cursors = []
     }
@@ -305,7 +316,7 @@ package struct RunMerger: ~Copyable {
         for position in stride(from: self.heap.count / 2 - 1, through: 0, by: -1) { self.siftDown(position) }
     }
 
-    /// The smallest row that is left.
+    /// The cursor at the smallest remaining row.
     package var current: RunCursor? { self.heap.first.map { self.cursors[$0.cursor] } }
 
     package mutating func advance() throws(SpillError) {
@@ -344,7 +355,7 @@ package struct RunMerger: ~Copyable {
         if mine.partition != other.partition { return mine.partition < other.partition }
         if mine.prefix != other.prefix { return mine.prefix < other.prefix }
         let order = KeyOrder.compare(self.cursors[mine.cursor].keyed, self.cursors[other.cursor].keyed)
-        // Runs are numbered in the order they were written: equal keys keep it.
+        // Runs are numbered in the order in which they were written, so equal keys keep that order.
         return order == 0 ? mine.cursor < other.cursor : order < 0
     }
 }

@@ -1,29 +1,35 @@
 package import ConnectorKit
 
-/// Where operators put what doesn't fit in their memory: runs of byte blocks, written once and read in order.
+/// A store for data that does not fit in an operator's memory.
 ///
-/// Blocks are opaque; each comes back as it was written. All calls may block on a local disk.
+/// It holds runs of byte blocks, which are written once and read sequentially.
+///
+/// Blocks are opaque, and each is read back exactly as it was written. Any call may block on a local disk.
 package protocol SpillStore: Sendable {
-    /// Begins a run. Any number of runs may be written at once, each by one thread.
+    /// Starts a run.
+    ///
+    /// Any number of runs may be written concurrently, each by one thread.
     func makeRun() throws(SpillError) -> any SpillRunWriter
 }
 
-/// Writes one run.
+/// A writer for one run.
 ///
 /// ## Order of calls
-/// `append` as often as needed, then `finish` once. A writer that goes away before gives its space back.
+/// Call `append` any number of times, and then `finish` once. A writer that is released earlier frees its space.
 package protocol SpillRunWriter: AnyObject {
-    /// Stores a block of 1 to ``SpillLimits/blockBytes`` bytes, which may be reused when the call returns.
+    /// Stores a block of 1 to ``SpillLimits/blockBytes`` bytes.
     ///
-    /// - Throws: The run is lost: let go of the writer.
+    /// The caller may reuse the memory when the call returns.
+    ///
+    /// After an error the run is lost, and the caller must release the writer.
     func append(_ block: UnsafeRawBufferPointer) throws(SpillError)
 
-    /// Ends the run.
+    /// Finishes the run.
     func finish() throws(SpillError) -> any SpillRun
 }
 
 extension SpillRunWriter {
-    /// Stores any number of bytes as blocks that are as large as allowed.
+    /// Stores any number of bytes in blocks of the maximum size.
     func append(pieces start: UnsafeRawPointer, count: Int) throws(SpillError) {
         var offset = 0
         while offset < count {
@@ -34,43 +40,49 @@ extension SpillRunWriter {
     }
 }
 
-/// A finished run; its space is given back when nothing refers to it any longer.
+/// A finished run.
+///
+/// Its space is freed when the last reference to it is released.
 package protocol SpillRun: AnyObject, Sendable {
-    /// Bytes it takes on disk.
+    /// The size of the run on disk.
     var storedBytes: Int64 { get }
 
-    /// Opens the run from its start; several readers may be open at once.
+    /// Opens the run at its start.
+    ///
+    /// Several readers may be open at the same time.
     func makeReader() throws(SpillError) -> any SpillRunReader
 }
 
-/// Reads one run from front to back, on one thread at a time; keeps the run alive.
+/// A sequential reader of one run, for use by one thread at a time.
+///
+/// It keeps the run alive.
 package protocol SpillRunReader: AnyObject {
-    /// Replaces the content of `block`, which grows where needed, by the run's next block.
+    /// Reads the run's next block into `block`, growing it if necessary.
     ///
-    /// - Returns: False where the run is at its end; the block is then empty.
+    /// At the end of the run, returns false and leaves `block` empty.
     func next(into block: SourceBlock) throws(SpillError) -> Bool
 }
 
-/// What spill stores must accept.
+/// The limits that every spill store must support.
 package enum SpillLimits {
-    /// The most bytes that a block has: 1 MiB.
+    /// The maximum size of a block, 1 MiB.
     package static let blockBytes = 1 << 20
 }
 
-/// Why something couldn't be spilled or read back.
+/// An error in spilling data or reading it back.
 package struct SpillError: Error, Hashable, Sendable, CustomStringConvertible {
     package enum Reason: Hashable, Sendable {
-        /// The disk or the quota on it is full.
+        /// The disk is full, or its quota is exhausted.
         case noSpace
-        /// What was read isn't what was written.
+        /// The data read differs from the data written.
         case corrupt
-        /// The disk refused, or memory is exhausted.
+        /// A disk operation failed, or memory is exhausted.
         case failed
     }
 
     package let reason: Reason
 
-    /// What was attempted, what happened and what to do, for people.
+    /// A human-readable description of what was attempted, what happened and what to do.
     package let message: String
 
     package init(_ reason: Reason, _ message: String) {

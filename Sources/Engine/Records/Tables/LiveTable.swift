@@ -1,7 +1,7 @@
 package import FluentSyntax
 internal import Synchronization
 
-/// Counts the changes of a ``LiveTable``, so that a subtask can validate its cache without a lock.
+/// A counter of the changes to a ``LiveTable``, which lets a subtask validate its cache without a lock.
 package final class ChangeCounter: Sendable {
     private let count = Atomic<UInt64>(0)
 
@@ -12,18 +12,20 @@ package final class ChangeCounter: Sendable {
     var value: UInt64 { self.count.load(ordering: .acquiring) }
 }
 
-/// A table whose entries change while a job runs: a distributed map.
+/// A table whose entries change while a job runs, namely a distributed map.
 package protocol LiveTable: Sendable {
-    /// Is incremented after ``value(of:)`` may have started to return something else.
+    /// A counter that is incremented after the results of ``value(of:)`` may have changed.
     var changes: ChangeCounter { get }
 
-    /// Returns the encoded value of an encoded key, and may wait for the store.
+    /// Returns the encoded value for an encoded key.
+    ///
+    /// The call may block on the store.
     func value(of key: [UInt8]) throws(EvaluationError.Code) -> [UInt8]?
 }
 
 /// The entries of a ``LiveTable`` that one subtask has looked up since the table last changed.
 ///
-/// The layout is that of ``LookupTable``. A full cache is emptied.
+/// The layout is the same as in ``LookupTable``. The cache is cleared when it is full.
 struct LiveTableCache: ~Copyable {
     private let table: any LiveTable
     private let changes: ChangeCounter
@@ -40,7 +42,7 @@ struct LiveTableCache: ~Copyable {
         self.changes = table.changes
     }
 
-    /// The result is valid until the next call.
+    /// Returns the encoded value for a key, which is valid until the next call.
     mutating func value(of key: Bytes) throws(EvaluationError.Code) -> Bytes? {
         let changes = self.changes.value
         if changes != self.seenChanges {
@@ -74,7 +76,7 @@ struct LiveTableCache: ~Copyable {
     }
 }
 
-/// Holds a cache in an array.
+/// A box that allows a non-copyable cache to be stored in an array.
 final class LiveTableSlot {
     var cache: LiveTableCache
 

@@ -1,8 +1,9 @@
 extension LookupTable {
-    /// The record of a key, or where it has none, of the same number in the other form: 7 is found by "7", and "7" by 7.
+    /// Returns the record for a key, or failing that, for the same number in its other form: "7" finds 7, and 7 finds
+    /// "7".
     ///
-    /// Fields of CSV are text, and ids in JSON are numbers as a rule. Text that reads as a number is that number, however it
-    /// is spelled; two texts are compared letter by letter. `buffer` is room for the key.
+    /// This is needed because CSV fields are strings, whereas IDs in JSON are usually numbers. A numeric string matches
+    /// the number however it is spelled, but two strings must match exactly. `buffer` is scratch space for the key.
     func record(of key: Value, encodedIn buffer: inout ByteBuffer) throws(ValueWalkError) -> Bytes? {
         buffer.removeAll()
         try ValueCodec.encodeKey(key, into: &buffer)
@@ -22,7 +23,9 @@ extension LookupTable {
 }
 
 extension Value {
-    /// Puts the key in a buffer that the digits of a number are as text; false where it has a fraction.
+    /// Encodes the number's digits as a string key in `buffer`.
+    ///
+    /// Returns false if the number has a fractional part.
     fileprivate func appendPlainTextKey(to buffer: inout ByteBuffer) -> Bool {
         buffer.removeAll()
         buffer.append(ValueCodec.Mark.string)
@@ -35,7 +38,7 @@ extension Value {
         return true
     }
 
-    /// The integer that is equal to it.
+    /// The integer that equals this number, if there is one.
     fileprivate var integralNumber: Int64? {
         if self.has(.integer) { return self.integer }
         return self.has(.float) ? Int64(exactly: self.float) : nil

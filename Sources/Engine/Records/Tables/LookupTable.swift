@@ -1,10 +1,10 @@
 internal import JobPlan
 
-/// Records by a key, to be looked up: built once, then read by all subtasks of a process.
+/// A table of records by key, which is built once and then read by all subtasks of a process.
 ///
-/// An entry is the length of its key and of its record, 4 bytes each, then the two as ``ValueCodec`` has them; without a record
-/// it says that the key was removed. A slot is the
-/// position of an entry, plus one, above sixteen bits of its key's hash; 0 is a free one.
+/// An entry consists of the lengths of its key and record in 4 bytes each, followed by both as encoded by
+/// ``ValueCodec``. An entry with an empty record marks a removed key. A slot holds the entry's position plus one in its
+/// upper bits, and 16 bits of the key's hash in its lower bits. A free slot is 0.
 // SAFETY: nothing changes after `init`.
 @safe
 package final class LookupTable: @unchecked Sendable {
@@ -13,7 +13,7 @@ package final class LookupTable: @unchecked Sendable {
     private let spelledNumbers: SpelledNumbers
     package let recordCount: Int
 
-    /// The map that is read instead of the entries.
+    /// The distributed map that is read instead of the entries, if any.
     let live: (any LiveTable)?
 
     static let headerBytes = 8
@@ -33,21 +33,23 @@ package final class LookupTable: @unchecked Sendable {
 
     package var byteCount: Int { self.entries.count + self.slots.count * MemoryLayout<UInt64>.stride }
 
-    /// The encoded record of a key as ``ValueCodec/encodeKey(_:into:)`` has it; valid as long as the table.
+    /// Returns the encoded record for a key encoded by ``ValueCodec/encodeKey(_:into:)``.
+    ///
+    /// It is valid for the lifetime of the table.
     func record(of key: Bytes) -> Bytes? {
         guard let position = Self.find(key, in: self.slots, self.entries.bytes) else { return nil }
         let record = LookupEntry(self.entries.bytes, at: position).record
         return record.count == 0 ? nil : record
     }
 
-    /// The record whose key is a text that spells the number of an encoded key otherwise than Weir does.
+    /// Returns the record whose key is a non-canonical spelling, as a string, of the number in an encoded key.
     func record(ofSpelledNumber key: Bytes) -> Bytes? {
         self.spelledNumbers.position(of: key, in: self.entries.bytes).map {
             LookupEntry(self.entries.bytes, at: $0).record
         }
     }
 
-    /// The position of a key's entry.
+    /// Returns the position of a key's entry.
     static func find(_ key: Bytes, in slots: [UInt64], _ entries: Bytes) -> Int? {
         guard !slots.isEmpty else { return nil }
         let hash = ValueCodec.hash(key)
@@ -64,7 +66,7 @@ package final class LookupTable: @unchecked Sendable {
     }
 }
 
-/// An entry as it lies in memory.
+/// A view of an entry in memory.
 struct LookupEntry {
     let key: Bytes
     let record: Bytes

@@ -2,7 +2,7 @@ package import ConnectorKit
 internal import FluentSyntax
 package import JobPlan
 
-/// Why no table could be made.
+/// An error in building a lookup table.
 package enum LookupTableError: Error, CustomStringConvertible {
     case unreadable(reason: String, RecordPlace)
     case withoutKey(field: String, RecordPlace)
@@ -19,11 +19,11 @@ package enum LookupTableError: Error, CustomStringConvertible {
     }
 }
 
-/// Makes a table of the records of a source.
+/// A builder that creates a lookup table from the records of a source.
 ///
 /// ## Order of calls
-/// For each split, `add` with its blocks in turn and then `endSplit`, or `add` with each message; at last `finish`. Of records
-/// with one key the last that was added counts. After an error it is of no use.
+/// For each split, call `add` with each block in turn and then `endSplit`, or call `add` with each message. Finally
+/// call `finish`. If several records have the same key, the last one wins. The builder cannot be used after an error.
 package struct LookupTableBuilder: ~Copyable {
     private let key: String
     private let bytesLimit: Int
@@ -35,7 +35,9 @@ package struct LookupTableBuilder: ~Copyable {
     private var slots: [UInt64] = Array(repeating: 0, count: 1_024)
     private var used = 0
 
-    /// Keys that have a record, and bytes of entries that another of their key has replaced.
+    /// The number of keys that have a record.
+    ///
+    /// `deadBytes` is the size of the entries that have been superseded.
     private var recordCount = 0
     private var deadBytes = 0
     private var keyBytes = ByteBuffer()
@@ -49,7 +51,7 @@ package struct LookupTableBuilder: ~Copyable {
         self.decoder = RecordDecoder(self.decode, warnings: warnings)
     }
 
-    /// Announces the place of the split whose blocks follow.
+    /// Sets the location of the split whose blocks follow.
     package mutating func beginSplit(at place: SplitPlace?) { self.decoder.setPlace(place) }
 
     /// Adds the records of a block.
@@ -58,14 +60,16 @@ package struct LookupTableBuilder: ~Copyable {
         while try self.addRecord() {}
     }
 
-    /// The last block of a split was added.
+    /// Finishes a split after its last block has been added.
     package mutating func endSplit() throws(LookupTableError) {
         self.decoder.endResource()
         while try self.addRecord() {}
         self.decoder = RecordDecoder(self.decode, warnings: self.warnings)
     }
 
-    /// Adds the record of a message; one without a value removes the record whose key reads as that of the message.
+    /// Adds the record in a message.
+    ///
+    /// A message without a value is a tombstone, which removes the record with the message's key.
     package mutating func add(_ message: StreamMessage, ofSplit name: String) throws(LookupTableError) {
         guard let value = unsafe message.value else {
             if let key = unsafe message.key { try unsafe self.removeRecord(key) }
@@ -82,7 +86,9 @@ package struct LookupTableBuilder: ~Copyable {
         LookupTable(entries: self.entries, slots: self.slots, recordCount: self.recordCount)
     }
 
-    /// Keys of messages are bytes: they may be those of a text, or of an integer.
+    /// Removes the record for a message key.
+    ///
+    /// The key is raw bytes, which may represent a string or an integer.
     private mutating func removeRecord(_ key: UnsafeRawBufferPointer) throws(LookupTableError) {
         guard let start = key.baseAddress else { return }
         self.recordBytes.removeAll()
@@ -136,7 +142,9 @@ package struct LookupTableBuilder: ~Copyable {
         return nil
     }
 
-    /// Puts the record that was encoded under its key, or that there is none.
+    /// Stores the encoded record under its key.
+    ///
+    /// An empty record marks the key as removed.
     private mutating func put() throws(LookupTableError) {
         let known = LookupTable.find(self.keyBytes.bytes, in: self.slots, self.entries.bytes)
         if let known {
@@ -153,14 +161,14 @@ package struct LookupTableBuilder: ~Copyable {
         if known == nil { self.used += 1 }
         if self.used * 2 > self.slots.count { self.grow() }
         Self.set(self.keyBytes.bytes, to: position, in: &self.slots, replacing: known)
-        // Half of what is copied may be dead: what is copied for a byte that was added is bounded.
+        // Compact only if more than half of the bytes are dead, which bounds the copying per byte added.
         if self.byteCount > self.bytesLimit, self.deadBytes > self.entries.count / 2 { self.compact() }
         guard self.byteCount <= self.bytesLimit else { throw .tooLarge(bytesLimit: self.bytesLimit) }
     }
 
     private var byteCount: Int { self.entries.count + self.slots.count * MemoryLayout<UInt64>.stride }
 
-    /// Copies the entries together that count.
+    /// Copies the live entries into a new buffer.
     private mutating func compact() {
         var entries = ByteBuffer(capacity: self.entries.count - self.deadBytes)
         var slots: [UInt64] = Array(repeating: 0, count: self.slots.count)
@@ -190,7 +198,7 @@ package struct LookupTableBuilder: ~Copyable {
         self.slots = larger
     }
 
-    /// Writes the position of a key's entry, in the place of another of the same key where there is one.
+    /// Stores the position of a key's entry in its slot, replacing the known entry for that key if there is one.
     static func set(_ key: Bytes, to position: Int, in slots: inout [UInt64], replacing known: Int?) {
         let hash = ValueCodec.hash(key)
         let tag = hash >> (64 - LookupTable.tagBits)

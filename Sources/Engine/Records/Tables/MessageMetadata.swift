@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// The key and the headers of a source message, which travel with its records to a sink that keeps them.
+/// The key and headers of a source message, which accompany its records to a sink that preserves them.
 ///
 /// | bytes | field                                     |
 /// | ----: | ----------------------------------------- |
@@ -9,7 +9,9 @@ internal import JobPlan
 /// |     4 | length of the key, LE; all ones for none  |
 /// |     – | the key, then the `MessageHeaders`        |
 struct MessageMetadata {
-    /// Distinguishes it from the text of a late record, which has the same place in a row; no UTF-8 starts with 0xFF.
+    /// A marker that distinguishes metadata from the text of a late record, which uses the same field of a row.
+    ///
+    /// UTF-8 never starts with 0xFF.
     private static let mark: UInt32 = 0x014D_57FF
     private static let prefixBytes = 8
 
@@ -26,14 +28,14 @@ struct MessageMetadata {
         self.headers = bytes.slice(end, bytes.count)
     }
 
-    /// Encodes the metadata of one message at a time.
+    /// An encoder for the metadata of one message at a time.
     struct Encoder: ~Copyable {
         private var buffer = ByteBuffer()
         private var headers: [UInt8] = []
 
-        /// Returns bytes that are valid until the next call; nil if there is neither a key nor a header.
+        /// Returns bytes that are valid until the next call, or nil if the message has neither a key nor a header.
         ///
-        /// The headers are left out if `reader` is nil.
+        /// The headers are omitted if `reader` is nil.
         mutating func encode(_ message: StreamMessage, of reader: (any HeaderListingReader)?) -> Bytes? {
             // The key of a change in the store is in the engine's own encoding.
             guard !message.isEncodedValue else { return nil }
@@ -58,7 +60,7 @@ struct MessageMetadata {
     }
 }
 
-/// Formats the records of a sink, and gives them the key and the headers that its options ask for.
+/// A formatter for the records of a sink, which adds the key and headers that the sink's options require.
 struct MessageFormatter: ~Copyable {
     var formatter: StreamFormatter
     private let options: MessageOptions
@@ -72,7 +74,9 @@ struct MessageFormatter: ~Copyable {
         self.writesHeaders = options.keptHeaders != .nothing || !options.headers.isEmpty
     }
 
-    /// Appends a record, or nothing if the call fails.
+    /// Appends a record.
+    ///
+    /// Nothing is appended if the call fails.
     @inline(__always)
     mutating func append(
         key: Value,
@@ -117,7 +121,9 @@ struct MessageFormatter: ~Copyable {
 }
 
 extension MessageOptions {
-    /// A header that the sink writes itself replaces those of the source message with its name.
+    /// Returns whether a source header is kept.
+    ///
+    /// A header that the sink writes itself replaces source headers of the same name.
     fileprivate func keepsHeader(_ name: UnsafeRawBufferPointer) -> Bool {
         if self.headers.contains(where: { unsafe $0.name.elementsEqual(name) }) { return false }
         guard case .named(let names) = self.keptHeaders else { return true }
@@ -126,7 +132,7 @@ extension MessageOptions {
 }
 
 extension Value {
-    /// Returns the value of a map for a string or keyword; nil if this is no map or has no such key.
+    /// Returns the value of a map for a string or keyword key, or nil if this is not a map or has no such key.
     func field(named name: [UInt8]) -> Value? {
         guard self.has(.map) else { return nil }
         for index in 0..<self.count {

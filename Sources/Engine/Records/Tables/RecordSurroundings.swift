@@ -2,19 +2,20 @@ package import ConnectorKit
 package import FluentSyntax
 internal import JobPlan
 
-/// What functions of records reach beside the record: tables, side outputs, its source, and the message it came in.
+/// The context that a record function can access in addition to the record: tables, side outputs, the source and the
+/// original message.
 ///
 /// Isolation: one subtask.
 @safe
 package final class RecordSurroundings {
-    /// In the order of the program's numbers.
+    /// The lookup tables, ordered by their numbers in the program.
     private let tables: [LookupTable]
 
-    /// In the order of the program's references to distributed data.
+    /// The distributed maps, in the order of the program's references to them.
     private let maps: [LiveTableSlot]
     let sides: [SideStream]
 
-    /// Whose message is being worked on; nil: a record of a file.
+    /// The message that is being processed, or nil for a record from a file.
     private var message: StreamMessage?
     private var reader: (any StreamReader)?
     private var origin: SplitOrigin?
@@ -25,7 +26,7 @@ package final class RecordSurroundings {
     private var key = ByteBuffer()
     private var metadata = MessageMetadata.Encoder()
 
-    /// The reader of the current messages if a side output keeps their headers.
+    /// The reader of the current messages, if a side output keeps their headers.
     var headerReader: (any HeaderListingReader)?
 
     init(tables: [LookupTable], sides: [SideStream] = []) {
@@ -40,7 +41,7 @@ package final class RecordSurroundings {
         self.origin = origin
     }
 
-    /// What is written from here on is taken back where the record is rejected.
+    /// Marks the side outputs, so that later writes can be retracted if the record is rejected.
     func mark() {
         guard !self.sides.isEmpty else { return }
         self.sideCounts.removeAll(keepingCapacity: true)
@@ -51,7 +52,9 @@ package final class RecordSurroundings {
         for (side, count) in zip(self.sides, self.sideCounts) { side.block.truncate(to: count) }
     }
 
-    /// - Throws: Also where the builtin isn't about the record.
+    /// Performs a builtin that accesses the record's context.
+    ///
+    /// Throws for any other builtin.
     func perform(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,
@@ -145,7 +148,7 @@ package final class RecordSurroundings {
         }
         guard let record = found else { return unsafe arguments.count > 2 ? arguments[2] : .nil }
         do {
-            // The table stays as long as whoever looks up in it.
+            // The text can be borrowed, because the table outlives every function that uses it.
             return try ValueCodec.decode(record, in: &arena, text: .borrowed)
         } catch {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
@@ -192,7 +195,7 @@ package final class RecordSurroundings {
     }
 }
 
-/// The world of functions that reach what surrounds their record.
+/// A machine host for functions that access the context of their record.
 package protocol RecordHost: MachineHost, ~Copyable {
     var surroundings: RecordSurroundings { get }
 }
@@ -208,7 +211,7 @@ extension RecordHost where Self: ~Copyable {
     }
 }
 
-/// Records on their way to one side output.
+/// A buffer of the records for one side output.
 final class SideStream {
     let name: String
     private let nameBytes: [UInt8]
@@ -233,7 +236,7 @@ final class SideStream {
         return (0..<text.count).allSatisfy { text[$0] == self.nameBytes[$0] }
     }
 
-    /// As a stream without a window writes its records.
+    /// Appends a record, formatted as in a stream without a window.
     func append(_ record: Value, time: Int64, source: MessageMetadata?) throws(ValueWalkError) {
         try self.formatter.append(
             key: .nil,
@@ -246,18 +249,20 @@ final class SideStream {
     }
 }
 
-/// Where the records of a split come from, for the functions that ask.
+/// The origin of a split's records, which record functions can query.
 package struct SplitOrigin: Hashable, Sendable {
-    /// What the program calls its source; nil where it has no name.
+    /// The name that the program gives the source, or nil if it has none.
     let sourceName: String?
 
-    /// Nil for files.
+    /// The topic and partition, or nil for a file.
     let message: MessageOrigin?
 
-    /// Nil for everything else.
+    /// The location of the file, or nil for any other source.
     let place: SplitPlace?
 
-    /// `sourceName`: empty where it has no name.
+    /// Creates an origin.
+    ///
+    /// `sourceName` is empty if the source has no name.
     package init(sourceName: String, message: MessageOrigin? = nil, place: SplitPlace? = nil) {
         self.sourceName = sourceName.isEmpty ? nil : sourceName
         self.message = message
@@ -265,12 +270,14 @@ package struct SplitOrigin: Hashable, Sendable {
     }
 }
 
-/// Where the messages of a split come from.
+/// The topic and partition from which a split's messages come.
 package struct MessageOrigin: Hashable, Sendable {
     let topic: String
     let partition: Int64
 
-    /// Of a split called `topic/partition`; nil for others.
+    /// Parses a split name of the form `topic/partition`.
+    ///
+    /// Returns nil for any other name.
     package init?(split: String) {
         guard let slash = split.lastIndex(of: "/"), let partition = Int64(split[split.index(after: slash)...]) else {
             return nil

@@ -1,11 +1,11 @@
-/// Which records of a table are found by a number although their key is text that spells it otherwise: `07`, `7.0`, ` 7`.
+/// An index that lets a number find a record whose key is a non-canonical spelling of it, such as `07`, `7.0` or ` 7`.
 ///
-/// Text that is written as Weir writes the number is found without this.
+/// A key that is spelled as Weir prints the number is found without this index.
 struct SpelledNumbers: Sendable {
-    /// As ``LookupTable`` has them, by the number's key.
+    /// The slots, in the format of ``LookupTable``, hashed by the number's key.
     private var slots: [UInt64] = []
 
-    /// Entries whose number has another spelling too: it could mean either.
+    /// The entries whose number also occurs in another spelling, which makes a lookup ambiguous.
     private var ambiguous: Set<Int> = []
 
     init(entries: Bytes, of slots: [UInt64]) {
@@ -23,7 +23,7 @@ struct SpelledNumbers: Sendable {
         for position in positions { self.insert(position, entries) }
     }
 
-    /// The position of the entry that a number's encoded key finds.
+    /// Returns the position of the entry that matches a number's encoded key.
     func position(of key: Bytes, in entries: Bytes) -> Int? {
         guard !self.slots.isEmpty, case .entry(let position) = self.find(key, in: entries) else { return nil }
         return self.ambiguous.contains(position) ? nil : position
@@ -69,7 +69,7 @@ struct SpelledNumbers: Sendable {
 }
 
 extension Bytes {
-    /// The number of an encoded key that is text, and isn't written as the number is.
+    /// The number in an encoded string key, if the string is a non-canonical spelling of a number.
     fileprivate var spelledNumber: Value? {
         guard self.count > 1, self[0] == ValueCodec.Mark.string else { return nil }
         let text = self.slice(1, self.count)
@@ -77,7 +77,7 @@ extension Bytes {
         return number
     }
 
-    /// The number of `[+-]?[0-9]+(\.[0-9]+)?` between blanks: text that anybody reads as a number.
+    /// The number, if the text matches `[+-]?[0-9]+(\.[0-9]+)?` apart from surrounding blanks.
     var writtenNumber: Value? {
         let text = self.trimmed
         guard text.count > 0, text.count <= Self.numberBytesLimit else { return nil }
@@ -94,12 +94,12 @@ extension Bytes {
         return Value(.longInteger, text: digits)
     }
 
-    /// Longer texts name no number of a record.
+    /// The maximum length of a string that is interpreted as a number.
     private static var numberBytesLimit: Int { 64 }
 }
 
 extension Value {
-    /// Whether a text is the digits of this integer as Weir writes them.
+    /// Returns whether `text` is this integer exactly as Weir prints it.
     fileprivate func isWritten(as text: Bytes) -> Bool {
         if self.has(.longInteger) { return Bytes.areEqual(self.text, text) }
         guard self.has(.integer) else { return false }

@@ -1,19 +1,23 @@
 internal import ConnectorKit
 internal import JobPlan
 
-/// What surrounds the records of one reading subtask, for the functions that ask for it.
+/// The record context of one source subtask, which it maintains for the functions that query it.
 struct StageSurroundings: ~Copyable {
     private let record: RecordSurroundings
 
-    /// Whether any function asks: nothing is noted for a record otherwise.
+    /// Whether any function queries the context.
+    ///
+    /// If none does, nothing is recorded per record.
     private let areUsed: Bool
 
-    /// The numbers of the splits that messages name.
+    /// The subtask's split numbers, indexed by the split index in a message.
     private var numbers: [Int] = []
     private var reader: (any StreamReader)?
     private var origins: [SplitOrigin?] = []
 
-    /// Whether any split has fields from its folders, and the place of the split that was last asked about.
+    /// Whether any split has fields derived from its folders.
+    ///
+    /// `place` is the location of the split that was last queried.
     private var hasFields = false
     private var placeSplit = -1
     private(set) var place: SplitPlace?
@@ -38,7 +42,7 @@ struct StageSurroundings: ~Copyable {
         if origin?.place?.fieldNames.isEmpty == false { self.hasFields = true }
     }
 
-    /// Whether a message of this split gets other fields from its folders than the previous message.
+    /// Returns whether a message of this split gets different fields from its folders than the previous message did.
     @inline(__always)
     mutating func changesFields(at split: Int) -> Bool {
         guard self.hasFields, split != self.placeSplit else { return false }
@@ -47,12 +51,14 @@ struct StageSurroundings: ~Copyable {
         return self.place?.fields != previous
     }
 
-    /// Records of a file follow.
+    /// Starts a block of records from a file.
     func beginBlock(of split: Int) { self.beginBlock(from: self.origins[split]) }
 
     func beginBlock(from origin: SplitOrigin?) { self.record.begin(nil, reader: nil, origin: origin) }
 
-    /// Messages follow; `numbers` are those of the splits of their reader.
+    /// Starts a block of messages.
+    ///
+    /// `numbers` holds the numbers of the reader's splits.
     mutating func beginBlock(of reader: any StreamReader, numbers: [Int]) {
         self.reader = reader
         self.numbers = numbers
@@ -65,7 +71,7 @@ struct StageSurroundings: ~Copyable {
     /// Returns the ``MessageMetadata`` of a message of the current block, valid until the next call.
     mutating func metadata(of message: StreamMessage) -> Bytes? { self.encoder.encode(message, of: self.headerReader) }
 
-    /// A message is worked on; answers the number of its split.
+    /// Starts processing a message and returns the number of its split.
     @inline(__always)
     func begin(_ message: StreamMessage) -> Int {
         let split = self.numbers[message.split]

@@ -1,15 +1,15 @@
 package import FluentSyntax
 
-/// Equality of results that may have been computed in another order.
+/// An equality test for results that may have been computed in different orders.
 ///
-/// Numbers are compared by value, floats to nine digits of the largest number in sight: what is added in another order
-/// is rounded in another way, and what nearly cancels out keeps the error of what it was made of.
+/// Numbers are compared by value, and floats to nine digits of the largest number involved. A different order of
+/// addition rounds differently, and a sum that nearly cancels out keeps the rounding error of its terms.
 package struct ApproximateEquality: Sendable {
     private let tolerance: Double
 
     private static let relativeTolerance = 1e-9
 
-    /// - Parameter constants: The values that the results were made of, and the results.
+    /// Creates a test whose tolerance is scaled to `constants`, which should include both the inputs and the results.
     package init(scaledTo constants: [Constant]) {
         let largest = constants.map(Self.magnitude).max() ?? 0
         self.tolerance = largest.isFinite ? Self.relativeTolerance * largest : 0
@@ -39,7 +39,7 @@ package struct ApproximateEquality: Sendable {
         left.count == right.count && zip(left, right).allSatisfy { self.areEqual($0, $1) }
     }
 
-    /// Whether each constant has its counterpart, in any order.
+    /// Returns whether the two lists contain equal constants, in any order.
     package func areSame(_ left: [Constant], _ right: [Constant]) -> Bool {
         guard left.count == right.count else { return false }
         var rest = right

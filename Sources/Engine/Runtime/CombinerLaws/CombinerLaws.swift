@@ -2,23 +2,23 @@ internal import CoreTypes
 package import FluentSyntax
 package import JobPlan
 
-/// What a combiner must keep to, because it may run any number of times, also none, also on its own results.
+/// A law that a combiner must obey, because it may run any number of times, including zero, and on its own results.
 package enum CombinerLaw: String, CaseIterable, Hashable, Sendable {
-    /// It gives a value wherever the reduce does.
+    /// The combiner succeeds whenever the reduce does.
     case total
-    /// The order of the values doesn't show.
+    /// The result does not depend on the order of the values.
     case order
-    /// Combining two parts and then both results is combining all at once.
+    /// Combining two parts and then their results equals combining all values together.
     case parts
-    /// Combining its own result alone doesn't change it.
+    /// Combining a single result again does not change it.
     case again
-    /// A combined value may stand beside values that weren't combined.
+    /// A combined value may be mixed with values that were not combined.
     case mixed
-    /// The reduce makes of combined values what it makes of the values themselves.
+    /// The reduce produces the same output from combined values as from the original values.
     case reduce
 }
 
-/// Values for which a combiner breaks a law.
+/// A set of values for which a combiner breaks a law.
 package struct CombinerCounterexample: Hashable, Sendable {
     package let law: CombinerLaw
 
@@ -26,56 +26,63 @@ package struct CombinerCounterexample: Hashable, Sendable {
     package let first: [Constant]
     package let second: [Constant]
 
-    /// Whether the second part was combined too; where it wasn't, its values stood beside the combined first part.
+    /// Whether the second part was also combined.
+    ///
+    /// If not, its values were mixed with the result of the first part.
     package let combinesSecond: Bool
 
-    /// What two ways gave that should give the same: values, or for the reduce lists of what it emitted.
+    /// The two results that should have been equal.
     ///
-    /// `found` is nil where it failed.
+    /// They are values or, for the reduce, lists of emitted pairs.
+    ///
+    /// `found` is nil if the evaluation failed.
     package let expected: Constant?
     package let found: Constant?
     package let failure: EvaluationError?
 }
 
-/// What trying a combiner showed.
+/// The result of testing a combiner.
 package struct CombinerVerdict: Hashable, Sendable {
-    /// Nil where none was found.
+    /// A counterexample, or nil if none was found.
     package let counterexample: CombinerCounterexample?
 
-    /// The shapes of the values that it was tried with, as people call them; empty where it takes none that could be
-    /// made up.
+    /// The human-readable names of the value shapes that were tested.
+    ///
+    /// It is empty if the combiner accepts none of the generated values.
     package let shapes: [String]
 
-    /// The shapes that were only guessed and that it doesn't take, with what the first of such values made of it.
+    /// The guessed shapes that the combiner does not accept, each with the first error that it caused.
     package let refused: [RefusedShape]
     package let sampleCount: Int
 
-    /// Whether the reduce took the values too.
+    /// Whether the reduce also accepted the values.
     package let triesReduce: Bool
 }
 
-/// Made-up values that a combiner fails on.
+/// A shape of generated values on which a combiner fails.
 package struct RefusedShape: Hashable, Sendable {
-    /// As people call it.
+    /// The human-readable name of the shape.
     package let name: String
     package let failure: EvaluationError
 }
 
-/// Tries a job's combiner with made-up values: pure, the same for the same seed.
+/// A property test that checks a job's combiner with generated values.
+///
+/// It is pure, and deterministic for a given seed.
 package struct CombinerLaws: ~Copyable {
     private var trial: CombinerTrial
     private let emitted: EmittedShapes
     private var random: SplitMix64
     private var refused: [RefusedShape] = []
 
-    /// The first key with which the reduce takes the values; nil where there is none.
+    /// The first key with which the reduce accepts the values, or nil if there is none.
     private var key: Constant?
 
     private static let samplesPerShape = 400
     private static let probeCount = 24
     private static let valuesLimit = 4
 
-    /// What a value may be of which the program doesn't tell.
+    /// The shapes to try if the program does not reveal the shape of a value.
     private static let guesses: [ValueShape] = [
         .integer, .float, .number, .string, .list(.integer), .list(.string), .tuple([.number, .number]),
     ]
@@ -91,7 +98,7 @@ package struct CombinerLaws: ~Copyable {
         self.random = SplitMix64(seed: seed)
     }
 
-    /// Looks for values that break a law.
+    /// Searches for values that break a law.
     package mutating func verdict() -> CombinerVerdict {
         let shape = self.emitted.value
         let shapes = shape.isKnown ? [shape] : Self.guesses.map { shape.filled(with: $0) }
@@ -130,9 +137,11 @@ package struct CombinerLaws: ~Copyable {
         (0..<self.random.next(in: 1..<Self.valuesLimit + 1)).map { _ in shape.makeValue(&self.random) }
     }
 
-    // MARK: What fits
+    // MARK: Accepted shapes and keys
 
-    /// Whether the combiner is made for values of a shape: one that was only guessed must not fail at all.
+    /// Returns whether the combiner is meant for values of a shape.
+    ///
+    /// A guessed shape qualifies only if the combiner never fails on it.
     private mutating func takes(_ shape: ValueShape, isGuess: Bool) -> Bool {
         guard isGuess else { return true }
         for _ in 0..<Self.probeCount {
@@ -148,7 +157,7 @@ package struct CombinerLaws: ~Copyable {
         return true
     }
 
-    /// A key with which the reduce takes values of a shape.
+    /// Returns a key with which the reduce accepts values of a shape.
     private mutating func fittingKey(_ shape: ValueShape) -> Constant? {
         let guesses: [Constant] = [.string(Array("key".utf8)), .integer(1), .list([.integer(1), .integer(2)])]
         let known = self.emitted.key
@@ -168,7 +177,7 @@ package struct CombinerLaws: ~Copyable {
         return nil
     }
 
-    /// A counter-example from which no value can be left out.
+    /// Shrinks a counterexample until no value can be removed from it.
     private mutating func shrunk(_ found: CombinerCounterexample) -> CombinerCounterexample {
         var smallest = found
         var isSmaller = true
@@ -221,7 +230,8 @@ package struct CombinerLaws: ~Copyable {
         }
     }
 
-    /// Equal, or alike to the reduce: then nobody sees the difference.
+    /// Returns whether two values are equal or give the same reduce output, in which case the difference is
+    /// unobservable.
     private mutating func areEquivalent(
         _ left: Constant,
         _ right: Constant,
@@ -237,7 +247,7 @@ package struct CombinerLaws: ~Copyable {
         }
     }
 
-    /// A combiner may fail where the reduce does, or where numbers become too large.
+    /// Returns the counterexample for a failed combiner, or nil if the reduce also fails or a number overflowed.
     private mutating func failure(
         _ error: EvaluationError,
         _ first: [Constant],
@@ -288,7 +298,7 @@ package struct CombinerLaws: ~Copyable {
 }
 
 extension EvaluationError.Code {
-    /// Says that made-up numbers were too large, not that anything is wrong.
+    /// Whether the error means only that the generated numbers were too large, and not that the program is wrong.
     fileprivate var isOfRange: Bool {
         if case .integerOverflow = self { true } else { false }
     }

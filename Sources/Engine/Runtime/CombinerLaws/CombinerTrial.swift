@@ -1,12 +1,12 @@
 internal import FluentSyntax
 
-/// A job's combiner and reduce, to be called with any values.
+/// A test harness that calls a job's combiner and reduce with arbitrary values.
 struct CombinerTrial: ~Copyable {
     private var machine: Machine<TrialHost>
     private let combiner: FunctionIndex
     private let reduce: FunctionIndex
 
-    /// What one call may cost: values are few and small.
+    /// The limits for one call, which are low because the values are few and small.
     private static let limits = MachineLimits(steps: 1_000_000, memoryBytes: 64 << 20)
 
     init(combiner: Closure, reduce: Closure) throws(CompilationError) {
@@ -17,7 +17,7 @@ struct CombinerTrial: ~Copyable {
         self.machine = Machine(program: compiler.finish(), limits: Self.limits, host: TrialHost())
     }
 
-    /// The value that stands for these.
+    /// Returns the result of combining the values.
     mutating func combined(_ values: [Constant]) throws(EvaluationError) -> Constant {
         self.begin(values)
         var result = try self.machine.call(self.combiner, Value(.stream, bits: 0))
@@ -43,7 +43,7 @@ struct CombinerTrial: ~Copyable {
         return constant
     }
 
-    /// What the reduce emits for these values, as lists of key and value.
+    /// Returns the pairs that the reduce emits for these values, each as a list of key and value.
     mutating func reduced(_ values: [Constant], key: Constant) throws(EvaluationError) -> [Constant] {
         self.begin(values)
         guard let key = self.machine.workspace.arena.makeValue(key) else {
@@ -59,13 +59,13 @@ struct CombinerTrial: ~Copyable {
     }
 }
 
-/// Feeds made-up values and keeps what is emitted.
+/// A machine host that supplies generated values and collects the emitted pairs.
 private struct TrialHost: MachineHost {
     var values: [Constant] = []
     var position = 0
     var emitted: [Constant] = []
 
-    /// Pairs that one call may emit: values are few.
+    /// The maximum number of pairs that one call may emit, which is low because the values are few.
     private static let emittedLimit = 100_000
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {

@@ -1,7 +1,9 @@
 internal import FluentSyntax
 
 extension Constant {
-    /// What a value is outside of any machine; nil for functions and others that can't travel.
+    /// Converts a value to a constant that is independent of any machine.
+    ///
+    /// Returns nil for functions and other values that cannot be serialised.
     init?(_ value: Value) {
         switch value.tag {
         case .nil: self = .nil
@@ -33,7 +35,9 @@ extension Constant {
 }
 
 extension Arena {
-    /// The value that a constant is; nil where there is no room, or it is a function, regex or connector.
+    /// Converts a constant to a value.
+    ///
+    /// Returns nil if the arena is full or the constant is a function, regex or connector.
     mutating func makeValue(_ constant: Constant) -> Value? {
         switch constant {
         case .nil: return .nil

@@ -1,15 +1,17 @@
 package import ConnectorKit
 package import JobPlan
 
-/// A source of JSON whose files may be documents: values over several lines, or an array of records.
+/// A JSON source whose files may be documents, which hold multi-line values or an array of records.
 ///
-/// Whoever reads it gets lines of one value each, whatever the layout is. A document is read by the split at its beginning,
-/// and all others of it are empty.
+/// Its readers always deliver one value per line, whatever the layout. A document is read entirely by its first split,
+/// and its other splits are empty.
 package struct JSONDocumentSource: Source {
     private let source: any Source
     private let use: RecordUse
 
-    /// `use`: What is made of a line that is an array.
+    /// Wraps a source.
+    ///
+    /// `use` determines how a line that is an array is interpreted.
     package init(_ source: any Source, use: RecordUse) {
         self.source = source
         self.use = use
@@ -35,7 +37,7 @@ package struct JSONDocumentSource: Source {
 
     package func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         if case .lines(let limit) = framing, split.start == 0, split.end == nil, split.weightBytes == 0 {
-            // What has no size may be a pipe, which is read once.
+            // A resource without a size may be a pipe, which can be read only once.
             let reader = try self.source.makeReader(for: split, framing: .stream)
             return JSONDocumentReader(reader, resource: split.resource, lengthLimit: limit, judgedFor: self.use)
         }
@@ -54,7 +56,7 @@ package struct JSONDocumentSource: Source {
         return NothingReader()
     }
 
-    /// The layout of the resource that a split is of.
+    /// Returns the layout of the resource to which a split belongs.
     package func layout(of split: Split) throws(ConnectorError) -> JSONLayout {
         let limit = JSONLayout.judgedBytes
         let block = SourceBlock(capacity: limit)
@@ -80,7 +82,9 @@ package struct JSONDocumentSource: Source {
     }
 }
 
-/// Reads the first split of a resource: as lines, unless its first block shows that it is a document.
+/// A reader for the first split of a resource.
+///
+/// It reads lines, unless the first block shows that the resource is a document.
 private final class JSONBeginningReader: SourceReader {
     private var reader: any SourceReader
     private let source: JSONDocumentSource
@@ -103,7 +107,7 @@ private final class JSONBeginningReader: SourceReader {
             if poll == .end || Self.beginsWithLine(block) { return poll }
             if try self.source.layout(of: self.split) == .lines { return poll }
         } catch {
-            // An array on one line may be longer than any line.
+            // An array on a single line may exceed the line length limit.
             guard (try? self.source.layout(of: self.split)) == .document else { throw error }
         }
         let document = try self.source.makeDocumentReader(self.split, lengthLimit: self.lengthLimit)
@@ -114,20 +118,22 @@ private final class JSONBeginningReader: SourceReader {
 
     func close() { self.reader.close() }
 
-    /// Whether the first line is an object, as it nearly always is, which settles the layout.
+    /// Returns whether the first line is a complete object.
+    ///
+    /// That is nearly always the case, and it settles the layout.
     private static func beginsWithLine(_ block: SourceBlock) -> Bool {
         let text = Bytes(block)
         guard block.count > 0, text[0] == UInt8(ascii: "{") else { return false }
         let limit = min(text.count, JSONLayout.judgedBytes)
         let end = JSONScan.valueEnd(text, 0, limit: limit, depth: 1)
         guard end > 0, end <= limit else { return false }
-        // Behind the value its line ends, or there is another value on it.
+        // The value must not span lines. It may be followed by another value on the same line.
         for index in 0..<end where text[index] == UInt8(ascii: "\n") { return false }
         return true
     }
 }
 
-/// Reads a document of JSON as lines of one value each; or finds out first whether it is one.
+/// A reader that converts a JSON document to one value per line, after detecting the layout if necessary.
 @safe
 private final class JSONDocumentReader: SourceReader {
     private let reader: any SourceReader
@@ -136,14 +142,14 @@ private final class JSONDocumentReader: SourceReader {
     private let piece = SourceBlock(capacity: 256 << 10)
     private var cutter = JSONElementCutter()
 
-    /// What the layout is judged for; nil where it is known.
+    /// The record use with which to detect the layout, or nil once the layout is known.
     private var use: RecordUse?
     private var layout = JSONLayout.document
 
-    /// The beginning of the value that the last piece ended in, and where it lies.
+    /// The start of the value that the last piece left unfinished, and its offset.
     private var carry = ByteBuffer()
     private var position: Int64 = 0
-    /// Bytes of the resource in which a byte order mark was looked for.
+    /// The number of bytes of the resource that have been checked for a byte order mark.
     private var markCount = 0
     private var isAtEnd = false
 
@@ -177,7 +183,9 @@ private final class JSONDocumentReader: SourceReader {
         return .end
     }
 
-    /// - Returns: False at the end of the resource.
+    /// Reads the next piece.
+    ///
+    /// Returns false at the end of the resource.
     private func readPiece(countingInto block: SourceBlock) throws(ConnectorError) -> Bool {
         var poll = try self.reader.poll(into: self.piece)
         block.consumedBytes += self.piece.consumedBytes
@@ -200,7 +208,7 @@ private final class JSONDocumentReader: SourceReader {
         return head.count > 0
     }
 
-    /// - Returns: Behind the last value that ends in the piece; nil where none does.
+    /// Returns the index after the last value that ends in the piece, or nil if none does.
     private func cutPiece() -> Int? {
         let bytes = unsafe self.piece.base.assumingMemoryBound(to: UInt8.self)
         if self.layout == .document { return unsafe self.cutter.cut(bytes, count: self.piece.count) }
@@ -209,7 +217,7 @@ private final class JSONDocumentReader: SourceReader {
         return end > 0 ? end : nil
     }
 
-    /// Puts what was carried into a block, and more behind it.
+    /// Fills a block with the carried bytes, followed by `more`.
     private func deliver(_ more: Bytes, into block: SourceBlock) -> SourcePoll {
         let count = self.carry.count + more.count
         block.grow(to: count, preserving: 0)
@@ -222,7 +230,7 @@ private final class JSONDocumentReader: SourceReader {
         return count > 0 ? .block : .end
     }
 
-    /// A byte order mark becomes white space, so that offsets stay true.
+    /// Replaces a byte order mark with spaces, so that offsets are preserved.
     private func removeMark() {
         let mark = JSONLayout.byteOrderMark
         for index in 0..<min(self.piece.count, mark.count - self.markCount) {
@@ -253,7 +261,7 @@ private final class JSONDocumentReader: SourceReader {
     }
 }
 
-/// What is left of a document for a split that isn't its first.
+/// An empty reader, for every split of a document except the first.
 private final class NothingReader: SourceReader {
     func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll {
         block.count = 0

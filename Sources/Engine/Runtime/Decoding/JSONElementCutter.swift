@@ -1,9 +1,11 @@
-/// Turns a document of JSON into lines of one value each, where it lies: no byte moves, so that offsets stay true.
+/// A converter that rewrites a JSON document in place to one value per line.
 ///
-/// Line ends within a value become spaces, and what separates values becomes a line end. An array at the top is opened: its
-/// elements are the values. Takes the document in pieces cut anywhere.
+/// No byte moves, so offsets are preserved.
+///
+/// Newlines within a value become spaces, and the separators between values become newlines. A top-level array is
+/// unwrapped, so that its elements are the values. The document may be split into pieces at any byte.
 package struct JSONElementCutter {
-    /// Objects and arrays around, without an array that was opened.
+    /// The nesting depth of objects and arrays, excluding an unwrapped top-level array.
     private var depth = 0
     private(set) var isInArray = false
     private var isInString = false
@@ -14,7 +16,9 @@ package struct JSONElementCutter {
     /// Whether the document may end here.
     var isBetweenValues: Bool { self.depth == 0 && !self.isInArray && !self.isInString }
 
-    /// - Returns: Behind the last line end; nil where the piece has none.
+    /// Converts a piece in place.
+    ///
+    /// Returns the index after its last newline, or nil if it has none.
     package mutating func cut(_ bytes: UnsafeMutablePointer<UInt8>, count: Int) -> Int? {
         var lastEnd: Int? = nil
         for index in 0..<count {
@@ -23,7 +27,7 @@ package struct JSONElementCutter {
                 if let replacement = self.passString(byte) { unsafe bytes[index] = replacement }
                 continue
             }
-            // Most bytes are neither white space nor a sign.
+            // Most bytes are neither whitespace nor structural characters.
             guard byte <= UInt8(ascii: ",") || byte >= UInt8(ascii: "[") else { continue }
             let replacement = self.replacement(of: byte)
             if replacement != byte { unsafe bytes[index] = replacement }
@@ -32,7 +36,9 @@ package struct JSONElementCutter {
         return lastEnd
     }
 
-    /// Within a string, a line end is an error that belongs to the record.
+    /// Processes a byte in a string.
+    ///
+    /// A newline there is replaced, so that it remains an error in this record and does not split it.
     private mutating func passString(_ byte: UInt8) -> UInt8? {
         if self.isEscaped {
             self.isEscaped = false
@@ -50,7 +56,7 @@ package struct JSONElementCutter {
         case UInt8(ascii: "\""):
             self.isInString = true
         case UInt8(ascii: " "), UInt8(ascii: "\t"), UInt8(ascii: "\r"), lineEnd:
-            // At the top, white space separates values.
+            // At the top level, whitespace separates values.
             return self.isBetweenValues ? lineEnd : UInt8(ascii: " ")
         case UInt8(ascii: ",") where self.depth == 0 && self.isInArray:
             return lineEnd

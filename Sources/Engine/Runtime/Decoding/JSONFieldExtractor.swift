@@ -1,32 +1,37 @@
-/// Takes some fields out of JSON records in one pass, without building the rest.
+/// An extractor that reads selected fields from JSON records in one pass, without building the other fields.
 ///
-/// Accepts the texts that ``JSONReader`` accepts and gives the values that it gives: what is common is decided here,
-/// what is rare by the reader itself. Strings without escapes point at the record or, where there isn't enough readable
-/// memory behind it, at a copy in the arena.
+/// It accepts the same input as ``JSONReader`` and produces the same values. It handles the common cases itself and
+/// delegates the rare ones to that reader. Strings without escapes point into the record, or into a copy in the arena
+/// if too little memory after the record is readable.
 @safe
 package struct JSONFieldExtractor: ~Copyable {
-    /// Stands for a field that the record doesn't have: nil for whoever doesn't compare it.
+    /// The marker for a field that the record lacks.
+    ///
+    /// It behaves as nil unless tested with ``isAbsent(_:)``.
     package static let absent = Value(bits: 0, meta: 1 << 8)
 
     @inline(__always)
     package static func isAbsent(_ value: Value) -> Bool { value.meta == Self.absent.meta }
 
-    /// Bytes that may be read behind a record, whatever they are, so that it needn't be copied.
+    /// The number of bytes after a record that must be readable, whatever their content, for the record not to be
+    /// copied.
     package static let readAhead = JSONScan.readAhead
 
     private static let unwanted = -1
 
-    /// The names that were asked for, without repetitions.
+    /// The requested names, without duplicates.
     private var names: [[UInt8]] = []
-    /// For each field that was asked for again, where its value is stored and which field it equals.
+    /// For each duplicate field, its index in the output and the index of the first field with that name.
     private var repetitions: [(field: Int, first: Int)] = []
-    /// For each of ``names``, where its value is stored.
+    /// For each of ``names``, its index in the output.
     private var fieldOfName: [Int] = []
     private let fieldCount: Int
     private var shape = RecordShape()
     private var index = JSONFieldIndex()
 
-    /// - Parameter fields: names of top-level fields; a name may come more than once.
+    /// Creates an extractor for the given top-level fields.
+    ///
+    /// A name may occur more than once.
     package init(fields: [String]) {
         self.fieldCount = fields.count
         for (index, field) in fields.enumerated() {
@@ -40,8 +45,9 @@ package struct JSONFieldExtractor: ~Copyable {
         }
     }
 
-    /// Looks at the line at the beginning of a text, behind which ``readAhead`` bytes can be read: extracting is faster
-    /// where it comes next and is told whether the line is plain.
+    /// Scans the first line of `text`, which must be followed by ``readAhead`` readable bytes.
+    ///
+    /// Extraction is faster if it directly follows this call and is passed the result.
     @inline(__always)
     package mutating func beginLine(of text: Bytes) -> JSONLine { self.index.readLine(of: text) }
 
@@ -49,12 +55,14 @@ package struct JSONFieldExtractor: ~Copyable {
     ///
     /// - Parameters:
     ///   - record: One JSON text.
-    ///   - readableCount: Bytes behind the record that can be read; at least ``readAhead``, or the record is copied.
-    ///   - line: What ``beginLine(of:)`` found of it, if that was called last.
-    ///   - values: Room for a value for each field; absent ones become ``absent``.
-    ///   - arena: Holds what can't point at the record.
-    /// - Returns: Whether it was an object, whose fields are now stored, or which other value.
-    /// - Throws: What ``JSONReader`` says about the record; the values are unspecified.
+    ///   - readableCount: The number of readable bytes after the record. If it is below ``readAhead``, the record is
+    ///     copied.
+    ///   - line: The result of ``beginLine(of:)`` for this record, if that was the most recent call.
+    ///   - values: The output, with one value per field. Missing fields are set to ``absent``.
+    ///   - arena: The storage for values that cannot point into the record.
+    /// - Returns: Either that the record was an object whose fields are now stored, or the value if it was not an
+    ///   object.
+    /// - Throws: The error that ``JSONReader`` reports for the record. The values are then unspecified.
     package mutating func extract(
         _ record: Bytes,
         readableCount: Int = 0,
@@ -79,9 +87,11 @@ package struct JSONFieldExtractor: ~Copyable {
         return .fields
     }
 
-    /// Reads a plain record that has the fields of the last one, and that ``beginLine(of:)`` was called for last.
+    /// Reads a plain record that has the same fields as the previous one.
     ///
-    /// - Returns: False where it is another; the values are unspecified then.
+    /// ``beginLine(of:)`` must have just been called for it.
+    ///
+    /// Returns false for any other record, and leaves the values unspecified.
     @inline(__always)
     mutating func extractKnown(
         _ record: Bytes,
@@ -112,7 +122,7 @@ package struct JSONFieldExtractor: ~Copyable {
         return unsafe Bytes(start: UnsafePointer(room.assumingMemoryBound(to: UInt8.self)), count: record.count)
     }
 
-    /// Takes the fields out of a whole record.
+    /// Copies the requested fields out of a fully parsed record.
     private func pick(from pairs: Elements, into values: UnsafeMutablePointer<Value>) {
         unsafe self.clear(values)
         for index in stride(from: 0, to: pairs.count, by: 2) {
@@ -121,7 +131,7 @@ package struct JSONFieldExtractor: ~Copyable {
         }
     }
 
-    /// Where the value of a key is stored.
+    /// Returns the index in the output for a key.
     private func slot(of key: Bytes) -> Int {
         for index in 0..<self.names.count where self.names[index].count == key.count {
             let isEqual = unsafe self.names[index].withUnsafeBufferPointer { name in
@@ -134,18 +144,20 @@ package struct JSONFieldExtractor: ~Copyable {
     }
 }
 
-/// What a record turned out to be.
+/// The result of extracting fields from a record.
 package enum JSONExtraction {
-    /// An object: its fields were stored.
+    /// The record is an object, and its fields were stored.
     case fields
-    /// Another value, which has no fields.
+    /// The record is some other value, which has no fields.
     case value(Value)
 }
 
 // MARK: - The common case
 
 extension JSONFieldExtractor {
-    /// One pass over a record; false where it isn't a JSON object or has what only the reader decides.
+    /// Scans a record in one pass.
+    ///
+    /// Returns false if it is not a JSON object or needs the full reader.
     private mutating func scan(
         _ text: Bytes,
         into values: UnsafeMutablePointer<Value>,
@@ -181,11 +193,13 @@ extension JSONFieldExtractor {
         return false
     }
 
-    /// Reads a plain record that has the fields of the last one; false where it is another.
+    /// Reads a plain record that has the same fields as the previous one.
     ///
-    /// Where a field begins says the index, and whether the value before ends there is checked: so nothing waits for the
-    /// end of a value, and the processor works on several fields at a time. Each token has two quotes, each string at
-    /// least those at its ends; if the record has no more of them, then no string has one inside.
+    /// Returns false for any other record.
+    ///
+    /// The index supplies the start of each field, and the code only verifies that the previous value ends there. No
+    /// step waits for the end of a value, so the processor can work on several fields in parallel. Each token has two
+    /// quotes and each string has at least two, so if the record has no further quotes, no string contains one.
     private func readKnown(_ text: Bytes, into values: UnsafeMutablePointer<Value>, arena: inout Arena) -> Bool {
         let count = self.shape.fieldCount
         let last = text.count &- 1
@@ -217,7 +231,7 @@ extension JSONFieldExtractor {
         return quoteCount == self.index.quoteCount
     }
 
-    /// Whether there is only white space left; the shape of the record is then known.
+    /// Returns whether only whitespace remains, and if so records the shape of the record.
     @inline(__always)
     private mutating func endScan(_ text: Bytes, _ offset: Int, fieldCount: Int) -> Bool {
         guard Self.isEnd(text, offset) else { return false }
@@ -225,7 +239,7 @@ extension JSONFieldExtractor {
         return true
     }
 
-    /// Whether there is only white space left.
+    /// Returns whether only whitespace remains.
     @inline(__always)
     private static func isEnd(_ text: Bytes, _ offset: Int) -> Bool {
         offset == text.count || JSONScan.skipSpace(text, offset, limit: text.count) == text.count
@@ -238,14 +252,14 @@ extension JSONFieldExtractor {
         return closing < text.count && text[closing] == UInt8(ascii: "}") && Self.isEnd(text, closing &+ 1)
     }
 
-    /// What was found between two values, or after the last.
+    /// The token found between two values, or after the last one.
     private struct FoundToken {
         let offset: Int
         let slot: Int
         let isEnd: Bool
     }
 
-    /// Reads a key that isn't the one of the last record, and remembers it.
+    /// Reads and remembers a key that differs from the one in the previous record.
     private mutating func readToken(_ text: Bytes, at start: Int, index: Int) -> FoundToken? {
         let limit = text.count
         let mark = JSONScan.skipSpace(text, start, limit: limit)
@@ -265,7 +279,7 @@ extension JSONFieldExtractor {
         return FoundToken(offset: end, slot: slot, isEnd: false)
     }
 
-    /// Stores the value that begins right there, and answers where it ends.
+    /// Stores the value that starts at `start`, and returns the offset of its end.
     @inline(__always)
     private static func readValue(
         _ text: Bytes,
@@ -309,7 +323,7 @@ extension JSONFieldExtractor {
         return end
     }
 
-    /// A word or a container.
+    /// Reads a literal such as `true`, or an object or array.
     private static func readRare(
         _ text: Bytes,
         _ start: Int,
@@ -318,7 +332,7 @@ extension JSONFieldExtractor {
     ) -> Int {
         let end = JSONScan.valueEnd(text, start, limit: text.count, depth: 1)
         guard end >= 0, end <= text.count else { return JSONScan.failure }
-        // What the reader refuses although it was found to be JSON, it refuses again as part of the whole record.
+        // If the reader rejects a value that the scan accepted, it will reject it again as part of the whole record.
         guard let read = try? JSONReader.read(text.slice(start, end), in: &arena) else { return JSONScan.failure }
         unsafe value.pointee = read
         return end

@@ -1,18 +1,19 @@
 internal import CKernels
 
-/// Where the fields of a record seem to begin: found for all at once, so that looking for one doesn't wait for the end of
-/// the one before.
+/// An index of the probable start of each field in a record.
 ///
-/// Only plain texts have an index: in a text without backslashes and control characters every quote begins or ends a
-/// string, or it is no JSON.
+/// All starts are found together, so that finding one does not wait for the end of the previous field.
+///
+/// Only plain text can be indexed. In valid JSON without backslashes or control characters, every quote starts or ends
+/// a string.
 @safe
 struct JSONFieldIndex: ~Copyable {
     private let positions: UnsafeMutablePointer<UInt32>
 
-    /// How many fields there seem to be.
+    /// The apparent number of fields.
     private(set) var count = 0
 
-    /// How many quotes the text has.
+    /// The number of quotes in the text.
     private(set) var quoteCount = 0
 
     init() {
@@ -24,13 +25,13 @@ struct JSONFieldIndex: ~Copyable {
         unsafe self.positions.deallocate()
     }
 
-    /// Where the first quote of a field is.
+    /// Returns the offset of a field's first quote.
     @inline(__always)
     subscript(index: Int) -> Int { unsafe Int(self.positions[index]) }
 
-    /// Looks at a text, behind which ``JSONScan/readAhead`` bytes can be read.
+    /// Indexes `text`, which must be followed by ``JSONScan/readAhead`` readable bytes.
     ///
-    /// - Returns: Whether it is plain.
+    /// Returns whether the text is plain.
     @inline(__always)
     mutating func read(_ text: Bytes) -> Bool {
         let found = unsafe weir_index_fields(text.start, text.count, self.positions)
@@ -39,7 +40,7 @@ struct JSONFieldIndex: ~Copyable {
         return found.is_complete != 0 && found.stop == text.count
     }
 
-    /// Looks at the line at the beginning of a text, behind which ``JSONScan/readAhead`` bytes can be read.
+    /// Indexes the first line of `text`, which must be followed by ``JSONScan/readAhead`` readable bytes.
     @inline(__always)
     mutating func readLine(of text: Bytes) -> JSONLine {
         let found = unsafe weir_index_fields(text.start, text.count, self.positions)
@@ -55,11 +56,11 @@ struct JSONFieldIndex: ~Copyable {
     }
 }
 
-/// A line of JSON that was looked at once.
+/// The result of scanning a line of JSON.
 package struct JSONLine {
-    /// Bytes of the line, without the newline.
+    /// The length of the line in bytes, without the newline.
     package let length: Int
 
-    /// Whether it has neither backslashes nor control characters, but for a carriage return at its end.
+    /// Whether the line has no backslashes or control characters, apart from a final carriage return.
     package let isPlain: Bool
 }

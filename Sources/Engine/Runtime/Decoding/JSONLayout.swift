@@ -1,19 +1,27 @@
 package import JobPlan
 
-/// How the values of a file of JSON lie in it, judged by its beginning.
+/// The arrangement of the values in a JSON file, as detected from its first bytes.
 package enum JSONLayout: Sendable {
-    /// A value a line, as nearly all files have it: they are read by all threads, from any line on.
+    /// One value per line, as in nearly all files.
+    ///
+    /// All threads can read the file, starting at any line.
     case lines
-    /// Values over several lines, or an array of records: read from the first byte to the last.
+    /// Multi-line values, or an array of records.
+    ///
+    /// The file is read sequentially from its first byte.
     case document
 
-    /// Bytes by which it is judged, whoever asks: all parts of a file must come to the same answer.
+    /// The number of bytes used for detection.
+    ///
+    /// It is fixed so that all parts of a file reach the same conclusion.
     package static let judgedBytes = 16 << 10
 
+    /// Detects the layout from the start of a file.
+    ///
     /// - Parameters:
-    ///   - text: At most ``judgedBytes``, behind which ``JSONFieldExtractor/readAhead`` more can be read.
-    ///   - isWhole: Whether that is all there is.
-    ///   - use: What the map takes a line for that is an array.
+    ///   - text: At most ``judgedBytes`` bytes, followed by ``JSONFieldExtractor/readAhead`` readable bytes.
+    ///   - isWhole: Whether `text` is the entire file.
+    ///   - use: How the map interprets a line that is an array.
     package init(beginning text: Bytes, isWhole: Bool, use: RecordUse) {
         let start = JSONScan.skipSpace(text, Self.markCount(text), limit: text.count)
         guard start < text.count, text[start] == UInt8(ascii: "{") || text[start] == UInt8(ascii: "[") else {
@@ -36,13 +44,13 @@ package enum JSONLayout: Sendable {
 
     static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-    /// Bytes of a byte order mark at the beginning.
+    /// Returns the length of the byte order mark at the start, or 0.
     private static func markCount(_ text: Bytes) -> Int {
         let mark = Self.byteOrderMark
         return text.count >= mark.count && text.slice(0, mark.count).array == mark ? mark.count : 0
     }
 
-    /// Whether an array on one line holds records, rather than being one.
+    /// Returns whether an array on one line contains records, rather than being a record itself.
     private static func holdsRecords(_ text: Bytes, _ start: Int, _ use: RecordUse, lineEnd: Int?) -> Bool {
         let first = JSONScan.skipSpace(text, start + 1, limit: text.count)
         guard first < text.count, text[first] == UInt8(ascii: "{") else { return false }
@@ -53,11 +61,11 @@ package enum JSONLayout: Sendable {
         }
     }
 
-    /// Whether a value that doesn't end on its line is JSON nevertheless, as far as can be seen.
+    /// Returns whether a value that does not end on its first line is valid JSON as far as `text` extends.
     ///
-    /// `isWhole`: what ends before the value does is a line that was cut off.
+    /// If `isWhole` is set, text that ends before the value does is treated as a truncated line.
     private static func goesOn(_ text: Bytes, isWhole: Bool) -> Bool {
-        // The last line may be cut anywhere; between lines, nothing is cut in two.
+        // The last line may be cut at any byte, so drop it. No token spans a line break.
         var end = text.count
         while !isWhole, end > 0, text[end - 1] != UInt8(ascii: "\n") { end -= 1 }
         var arena = Arena(limitBytes: 64 * Self.judgedBytes)

@@ -1,16 +1,18 @@
 internal import CKernels
 
-/// Numbers of JSON as values: what has neither fraction nor exponent is an integer, all others are floats.
+/// The conversion of JSON numbers to values.
+///
+/// A number without a fraction or exponent is an integer, and any other is a float.
 enum JSONNumber {
-    /// The largest power of ten that is exact as a float.
+    /// The exponent of the largest power of ten that a float represents exactly.
     private static let exactPowerLimit = 22
 
-    /// Digits that always fit into the exact integers of a float, and into two words of digits.
+    /// The number of digits that a float always represents exactly, and that fit in two 8-byte words.
     private static let exactDigitCount = 15
 
-    /// The value of the number from `start` to `end`, which ``JSONScan`` accepted.
+    /// Returns the value of the number from `start` to `end`, which ``JSONScan`` has accepted.
     ///
-    /// The digits of a long integer stay in the text.
+    /// A long integer points to its digits in the text.
     @inline(__always)
     static func value(_ text: Bytes, _ start: Int, _ end: Int, limit: Int) -> Value {
         let isNegative = text[start] == UInt8(ascii: "-")
@@ -23,9 +25,9 @@ enum JSONNumber {
         return self.rare(text, start, end, integerCount: count, limit: limit)
     }
 
-    /// Reads a number that fits one wide load and has no exponent: most have.
+    /// Reads a number that fits in one wide load and has no exponent, as most do.
     ///
-    /// - Returns: Where it ends, or 0 where it is another number or none.
+    /// Returns the offset of its end, or 0 if the text is not such a number.
     @inline(__always)
     static func readShort(_ text: Bytes, _ start: Int, into value: inout Value) -> Int {
         let isNegative = text[start] == UInt8(ascii: "-")
@@ -40,7 +42,7 @@ enum JSONNumber {
             let fraction = self.integerOfEight(text, end &+ 1, fractionCount)
             let power = weir_exact_power_of_ten(fractionCount)
             end &+= 1 &+ fractionCount
-            // Exact integers all, and rounded once, by the division.
+            // All operands are exact integers, so only the division rounds.
             let magnitude = (Double(self.integerOfEight(text, first, count)) * power + Double(fraction)) / power
             value = Value(isNegative ? -magnitude : magnitude)
         } else {
@@ -50,7 +52,7 @@ enum JSONNumber {
         return text[end] | 0x20 == UInt8(ascii: "e") ? 0 : end
     }
 
-    /// The number from `start` to `end` where it is digits and nothing else, few enough for one wide load.
+    /// Returns the number from `start` to `end` if it consists only of digits that fit in one wide load.
     @inline(__always)
     static func shortInteger(_ text: Bytes, _ start: Int, _ end: Int) -> Int64? {
         let count = unsafe weir_digit_stops(text.start + start).trailingZeroBitCount
@@ -58,27 +60,31 @@ enum JSONNumber {
         return Int64(bitPattern: self.integer(text, start, count))
     }
 
-    /// Whether there are digits, and they fit a word.
+    /// Returns whether `count` is between 1 and 8, so that the digits fit in a word.
     @inline(__always)
     private static func isWord(_ count: Int) -> Bool { UInt(bitPattern: count &- 1) < 8 }
 
     private static func rare(_ text: Bytes, _ start: Int, _ end: Int, integerCount: Int, limit: Int) -> Value {
-        // Of the numbers that begin with a minus, only the infinity has no digit.
+        // The only number that starts with a minus sign and has no digit is negative infinity.
         if integerCount == 0 { return Value(-Double.infinity) }
         if let float = self.exactFloat(text, start, end, integerCount, limit: limit) { return Value(float) }
         let isWhole = start &+ integerCount &+ (text[start] == UInt8(ascii: "-") ? 1 : 0) == end
         return self.value(of: text.slice(start, end), isWhole: isWhole)
     }
 
-    /// The value of a number as JSON writes it, which `isWhole` where it has neither fraction nor exponent.
+    /// Returns the value of a JSON number.
     ///
-    /// One beyond the range of floats is an infinity.
+    /// `isWhole` indicates that it has no fraction or exponent.
+    ///
+    /// A number outside the range of floats becomes an infinity.
     static func value(of digits: Bytes, isWhole: Bool) -> Value {
         guard isWhole else { return Value(Double(digits.string) ?? .nan) }
         return NumberText.integer(of: digits).map { Value($0) } ?? Value(.longInteger, text: digits)
     }
 
-    /// A number of few digits: one exact integer, multiplied or divided by one exact power, is rounded once.
+    /// Parses a float with few digits.
+    ///
+    /// Multiplying or dividing an exact integer by an exact power of ten rounds only once.
     private static func exactFloat(_ text: Bytes, _ start: Int, _ end: Int, _ count: Int, limit: Int) -> Double? {
         let isNegative = text[start] == UInt8(ascii: "-")
         let first = isNegative ? start &+ 1 : start
@@ -94,7 +100,7 @@ enum JSONNumber {
             offset &+= 1 &+ fractionCount
         }
         if offset < end {
-            // Behind the letter; three characters of an exponent are more than any exact power has.
+            // Parse the exponent after the `e`. No exact power needs more than three characters.
             guard end &- offset <= 4, let power = NumberText.integer(of: text.slice(offset &+ 1, end)) else {
                 return nil
             }
@@ -106,7 +112,7 @@ enum JSONNumber {
         return isNegative ? -magnitude : magnitude
     }
 
-    /// At most 16 digits.
+    /// Parses at most 16 digits.
     @inline(__always)
     private static func integer(_ text: Bytes, _ first: Int, _ count: Int) -> UInt64 {
         if count <= 8 { return self.integerOfEight(text, first, count) }
@@ -114,11 +120,11 @@ enum JSONNumber {
         return self.integerOfEight(text, first, count &- 8) &* 100_000_000 &+ lower
     }
 
-    /// Up to eight digits of a word: neighbours are added up pairwise, three times.
+    /// Parses up to eight digits in one word, by combining adjacent groups of digits three times.
     @inline(__always)
     private static func integerOfEight(_ text: Bytes, _ first: Int, _ count: Int) -> UInt64 {
         let loaded = unsafe UnsafeRawPointer(text.start + first).loadUnaligned(as: UInt64.self)
-        // Missing digits become zeros in front.
+        // Missing digits become leading zeros.
         let word = (UInt64(littleEndian: loaded) &- 0x3030_3030_3030_3030) << UInt64(64 &- 8 &* count)
         let pairs = word &* 10 &+ word >> 8
         let lower = (pairs & 0x0000_00FF_0000_00FF) &* 0x000F_4240_0000_0064

@@ -1,10 +1,12 @@
-/// Why a line or a message isn't a record of JSON, with what was found there.
+/// The error for a line or message that is not a JSON record, including the text that was found instead.
 struct JSONRecordError: Error, CustomStringConvertible {
     private let error: JSONError
     private let found: String?
     private let isLine: Bool
 
-    /// `isLine`: whether the record is a line of a file, and not a message.
+    /// Creates an error.
+    ///
+    /// `isLine` indicates whether the record is a line of a file rather than a message.
     init(_ error: JSONError, in record: Bytes, isLine: Bool) {
         self.error = error
         self.isLine = isLine
@@ -14,7 +16,7 @@ struct JSONRecordError: Error, CustomStringConvertible {
         }
     }
 
-    /// Bytes that are shown of what was found.
+    /// The number of bytes of the offending text that are shown.
     private static let shownBytes = 12
 
     private static func found(at offset: Int, in record: Bytes) -> String {

@@ -1,12 +1,12 @@
 internal import CKernels
 
-/// Finds where the parts of a JSON text end, and whether they are JSON, without building anything.
+/// Functions that validate the parts of a JSON text and find their ends, without building values.
 ///
-/// Offsets are into a text behind which ``readAhead`` more bytes can be read, whatever they are; `limit` is where the
-/// text ends. What is found may reach beyond the limit by what lies there: who scans the whole text compares its last
-/// offset with the limit. A negative offset says: not JSON, or nothing that these functions decide.
+/// The text ends at `limit` and must be followed by ``readAhead`` readable bytes of any content. A result may exceed
+/// the limit, depending on those bytes, so a caller that scans a whole text must compare its final offset with the
+/// limit. A negative offset means that the text is invalid, or that these functions cannot decide.
 enum JSONScan {
-    /// Bytes behind a text that wide loads may touch.
+    /// The number of bytes after a text that wide loads may touch.
     static let readAhead = 128
 
     static let failure = -1
@@ -22,7 +22,7 @@ enum JSONScan {
         return offset
     }
 
-    /// The first quote, backslash or control character.
+    /// Returns the offset of the first quote, backslash or control character.
     @inline(__always)
     static func stringStop(_ text: Bytes, _ start: Int, limit: Int) -> Int {
         var offset = start
@@ -34,7 +34,7 @@ enum JSONScan {
         }
     }
 
-    /// Behind the closing quote of a string whose text begins at `start`.
+    /// Returns the offset after the closing quote of a string whose content starts at `start`.
     @inline(__always)
     static func stringEnd(_ text: Bytes, _ start: Int, limit: Int) -> Int {
         let stop = self.stringStop(text, start, limit: limit)
@@ -42,7 +42,7 @@ enum JSONScan {
         return self.escapedStringEnd(text, stop, limit: limit)
     }
 
-    /// Goes on from a stop that isn't a closing quote.
+    /// Continues scanning a string from a stop that is not its closing quote.
     static func escapedStringEnd(_ text: Bytes, _ firstStop: Int, limit: Int) -> Int {
         var stop = firstStop
         while stop < limit {
@@ -55,7 +55,7 @@ enum JSONScan {
         return self.failure
     }
 
-    /// Bytes of the escape behind a backslash, or 0 where it is none.
+    /// Returns the length of the escape sequence after a backslash, or 0 if it is invalid.
     private static func escapeLength(_ text: Bytes, _ offset: Int) -> Int {
         switch text[offset] {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"), UInt8(ascii: "b"), UInt8(ascii: "f"),
@@ -92,7 +92,7 @@ enum JSONScan {
         return end
     }
 
-    /// Behind `NaN`, `Infinity` or `-Infinity`.
+    /// Returns the offset after `NaN`, `Infinity` or `-Infinity`.
     @inline(never)
     private static func specialEnd(_ text: Bytes, _ start: Int, limit: Int) -> Int {
         for name in ["NaN", "Infinity", "-Infinity"] as [StaticString] {
@@ -103,13 +103,14 @@ enum JSONScan {
         return self.failure
     }
 
-    /// So many digits before the point, with an exponent of up to two, are within the range of floats.
+    /// The number of digits before the point up to which a number with at most two exponent digits is always a finite
+    /// float.
     private static let finiteDigitCount = 200
 
-    /// The end of a number that may be beyond the range of floats, which is no number then.
+    /// Returns the end of a number that may be outside the range of floats, or a failure if it is.
     @inline(never)
     private static func finiteEnd(_ text: Bytes, _ start: Int, _ end: Int, limit: Int) -> Int {
-        // What runs over the end is refused there.
+        // The caller rejects an offset beyond the limit.
         guard end <= limit else { return end }
         return Double(text.slice(start, end).string)?.isFinite == true ? end : self.failure
     }
@@ -144,7 +145,7 @@ enum JSONScan {
         unsafe UInt32(littleEndian: UnsafeRawPointer(text.start + start).loadUnaligned(as: UInt32.self))
     }
 
-    /// Behind `true`, `false` or `null`.
+    /// Returns the offset after `true`, `false` or `null`.
     @inline(__always)
     static func wordEnd(_ text: Bytes, _ start: Int) -> Int {
         switch self.word(text, start) {
@@ -154,7 +155,7 @@ enum JSONScan {
         }
     }
 
-    /// Behind the value that begins right there.
+    /// Returns the offset after the value that starts at `start`.
     @inline(__always)
     static func valueEnd(_ text: Bytes, _ start: Int, limit: Int, depth: Int) -> Int {
         switch text[start] {
@@ -165,7 +166,7 @@ enum JSONScan {
         }
     }
 
-    /// Behind the object or array that begins right there, itself so many containers deep.
+    /// Returns the offset after the object or array that starts at `start` and is nested `depth` containers deep.
     static func containerEnd(_ text: Bytes, _ start: Int, limit: Int, depth: Int) -> Int {
         guard depth <= JSONReader.depthLimit else { return self.failure }
         let isObject = text[start] == UInt8(ascii: "{")
@@ -189,7 +190,7 @@ enum JSONScan {
         return self.failure
     }
 
-    /// Where the value of the key begins that begins right there.
+    /// Skips the key that starts at `start`, and returns the offset of its value.
     @inline(__always)
     private static func keyEnd(_ text: Bytes, _ start: Int, limit: Int) -> Int {
         guard text[start] == UInt8(ascii: "\"") else { return self.failure }

@@ -1,4 +1,4 @@
-/// Strings with escapes, turned into what they stand for.
+/// The decoding of escape sequences in JSON strings.
 enum JSONText {
     @inline(__always)
     static func hexadecimal(_ byte: UInt8) -> UInt32? {
@@ -10,11 +10,13 @@ enum JSONText {
         }
     }
 
-    /// The text between the quotes of a string that ``JSONScan`` accepted; nil where the arena is full.
+    /// Unescapes the content of a string that ``JSONScan`` has accepted.
     ///
-    /// A surrogate that isn't half of a pair becomes U+FFFD.
+    /// Returns nil if the arena is full.
+    ///
+    /// An unpaired surrogate becomes U+FFFD.
     static func unescaped(_ raw: Bytes, in arena: inout Arena) -> Value? {
-        // No escape stands for more bytes than it has.
+        // No escape sequence decodes to more bytes than it occupies.
         guard let room = unsafe arena.allocate(raw.count) else { return nil }
         let output = unsafe room.assumingMemoryBound(to: UInt8.self)
         var count = 0
@@ -50,7 +52,7 @@ enum JSONText {
         }
     }
 
-    /// The scalar of one or two escapes at a backslash, and how many bytes they are.
+    /// Returns the scalar of the one or two escape sequences at a backslash, and their length in bytes.
     private static func scalar(_ raw: Bytes, _ offset: Int) -> (scalar: UInt32, length: Int) {
         let first = self.unit(raw, offset &+ 2)
         guard first >= 0xD800, first < 0xE000 else { return (first, 6) }
@@ -67,7 +69,7 @@ enum JSONText {
         return unit
     }
 
-    /// Writes a scalar as UTF-8 and says in how many bytes.
+    /// Writes a scalar as UTF-8 and returns the number of bytes written.
     private static func encode(_ scalar: UInt32, to output: UnsafeMutablePointer<UInt8>) -> Int {
         if scalar < 0x80 {
             unsafe output[0] = UInt8(truncatingIfNeeded: scalar)

@@ -1,27 +1,31 @@
 internal import CKernels
 
-/// The keys of the last record, in their order, as they were written: records of one source mostly repeat them.
+/// A cache of the previous record's keys, in order and exactly as written.
 ///
-/// A token is everything from the end of the value before (or the beginning of the record) up to the value: comma, key,
-/// colon and white space. It was found to be that once, so equal bytes are it again.
+/// Records of one source mostly repeat them.
+///
+/// A token is the text from the end of the previous value, or the start of the record, up to the next value: the comma,
+/// key, colon and whitespace. It has been validated once, so identical bytes need no further parsing.
 @safe
 struct RecordShape: ~Copyable {
-    /// Longer tokens aren't remembered.
+    /// The maximum length of a cached token.
     static let tokenLimit = 32
 
-    /// Fields behind these aren't remembered.
+    /// The maximum number of cached fields.
     static let fieldLimit = 64
 
     private struct Token {
-        /// A bit for each byte of the token; all bits where nothing is remembered, with a length of 0.
+        /// One bit for each byte of the token.
+        ///
+        /// An empty entry has a length of 0.
         var mask: UInt32 = 0
         var count: Int32 = 0
         var slot: Int32 = 0
-        /// Where its first quote lies in it.
+        /// The offset of the first quote in the token.
         var quote: Int32 = 0
     }
 
-    /// Fields of the last record; 0 where not all their tokens are remembered.
+    /// The number of fields in the previous record, or 0 if not all of their tokens are cached.
     private(set) var fieldCount = 0
 
     private let texts: UnsafeMutablePointer<UInt8>
@@ -39,7 +43,7 @@ struct RecordShape: ~Copyable {
         unsafe self.tokens.deallocate()
     }
 
-    /// How many bytes the token of the record's field `index` has, if it is what lies at `offset`; otherwise 0.
+    /// Returns the length of the token of field `index` if that token occurs at `offset`, and 0 otherwise.
     @inline(__always)
     func match(_ index: Int, _ text: Bytes, at offset: Int) -> Int {
         guard index < Self.fieldLimit else { return 0 }
@@ -48,22 +52,22 @@ struct RecordShape: ~Copyable {
         return equal & token.mask == token.mask ? Int(token.count) : 0
     }
 
-    /// Whether the token of the record's field `index` lies at `offset`, which is in the text.
+    /// Returns whether the token of field `index` occurs at `offset`, which must be inside the text.
     @inline(__always)
     func isToken(_ index: Int, _ text: Bytes, at offset: Int) -> Bool {
         let mask = unsafe self.tokens[index].mask
         return unsafe weir_equal_mask(text.start + offset, self.texts + index &* Self.tokenLimit) & mask == mask
     }
 
-    /// How many bytes the token of a field has.
+    /// Returns the length of a field's token.
     @inline(__always)
     func tokenCount(_ index: Int) -> Int { Int(unsafe self.tokens[index].count) }
 
-    /// Where the first quote lies in the token of a field.
+    /// Returns the offset of the first quote in a field's token.
     @inline(__always)
     func quote(_ index: Int) -> Int { Int(unsafe self.tokens[index].quote) }
 
-    /// A record had so many fields, whose tokens are those that are remembered.
+    /// Records that a record ended after `fieldCount` fields, whose tokens are the cached ones.
     mutating func end(fieldCount: Int) {
         self.fieldCount = 0
         guard fieldCount <= Self.fieldLimit else { return }
@@ -71,11 +75,11 @@ struct RecordShape: ~Copyable {
         self.fieldCount = fieldCount
     }
 
-    /// What the extractor asked to remember with the token.
+    /// Returns the output slot that the extractor stored with a field's token.
     @inline(__always)
     func slot(_ index: Int) -> Int { Int(unsafe self.tokens[index].slot) }
 
-    /// Remembers the token of the record's field `index`, in which the first quote lies at `quote`.
+    /// Caches the token of field `index`, whose first quote is at offset `quote`.
     mutating func remember(_ index: Int, _ token: Bytes, quote: Int, slot: Int) {
         guard index < Self.fieldLimit else { return }
         guard token.count <= Self.tokenLimit else {

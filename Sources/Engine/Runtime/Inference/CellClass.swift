@@ -1,8 +1,8 @@
 internal import JobPlan
 
-/// What the text of one cell says about the type of its column.
+/// The evidence that one cell's text provides about the type of its column.
 package struct CellClass: Hashable, Sendable {
-    /// How the cell is written.
+    /// The way in which the cell is written.
     enum Form: UInt8, CaseIterable {
         case text
         case boolean
@@ -22,15 +22,15 @@ package struct CellClass: Hashable, Sendable {
         case commaInteger
         /// `1 234` or `1'234`
         case spacedInteger
-        /// `1.234`, which is either a fraction or a thousand.
+        /// `1.234`, in which the point is either a decimal or a thousands separator.
         case ambiguousPoint
-        /// `1.250`, which is ambiguous too, and has a zero that a program would omit from a fraction.
+        /// `1.250`, which is also ambiguous, but has a trailing zero that a program would omit from a fraction.
         case ambiguousPaddedPoint
         /// `1,234`
         case ambiguousComma
     }
 
-    /// What would be lost if the cell were read as a number.
+    /// The information that would be lost if the cell were read as a number.
     enum Loss: UInt8, CaseIterable {
         case nothing
         /// A leading zero or plus sign, as in postal codes and telephone numbers.
@@ -46,7 +46,7 @@ package struct CellClass: Hashable, Sendable {
         self.loss = loss
     }
 
-    /// Classifies a cell without surrounding blanks, or returns nil if it stands for a missing value.
+    /// Classifies a cell that has no surrounding blanks, or returns nil if it represents a missing value.
     package init?(_ text: Bytes) {
         guard text.count > 0 else { return nil }
         let start = text[0] == UInt8(ascii: "-") || text[0] == UInt8(ascii: "+") ? 1 : 0
@@ -62,7 +62,7 @@ package struct CellClass: Hashable, Sendable {
     /// Whether the cell is a number in at least one style.
     var isNumeric: Bool { self.form != .text && self.form != .boolean }
 
-    /// The type of the cell if numbers are written in `style`, regardless of its loss.
+    /// Returns the type of the cell if numbers are written in `style`, regardless of any loss.
     func type(in style: CSVNumberStyle) -> CSVCellType {
         switch (self.form, style) {
         case (.boolean, _): .boolean
@@ -93,7 +93,7 @@ package struct CellClass: Hashable, Sendable {
         byte &- UInt8(ascii: "0") < 10 || byte == UInt8(ascii: ".") || byte == UInt8(ascii: ",")
     }
 
-    /// Recognises digits with at most one point between them, which most numbers are.
+    /// Recognises the most common numbers, which are digits with at most one point between them.
     private static func simpleForm(of text: Bytes, from start: Int) -> Form? {
         let point = Self.endOfDigits(in: text, from: start)
         guard point < text.count else {
@@ -132,13 +132,15 @@ package struct CellClass: Hashable, Sendable {
 
     // MARK: Losses
 
-    /// A float holds every number with this many significant digits.
+    /// The number of significant digits that a float always preserves.
     static let exactDigitLimit = 15
 
-    /// Programs print floats with up to this many digits; NumPy prints two more before an exponent.
+    /// The maximum number of digits with which programs print floats.
+    ///
+    /// NumPy prints two more before an exponent.
     private static let printedDigitLimit = 17
 
-    /// With more digits than this before the separator, a float can't keep the last digits of a fraction apart.
+    /// The number of digits before the separator above which a float cannot distinguish the last digits of a fraction.
     private static let wholeDigitLimit = 13
 
     private static func loss(of text: Bytes, _ form: Form) -> Loss {
@@ -170,7 +172,7 @@ package struct CellClass: Hashable, Sendable {
 }
 
 extension Bytes {
-    /// What databases, R and Python write for a missing number.
+    /// The words that databases, R and Python write for a missing number.
     private static let missingWords = ["null", "\\n", "na", "n/a", "#n/a", "nan", "none", "nil"].map { Self.packed($0) }
     private static let (trueWord, falseWord) = (Self.packed("true"), Self.packed("false"))
 
@@ -182,14 +184,15 @@ extension Bytes {
         return word == Self.trueWord ? true : word == Self.falseWord ? false : nil
     }
 
-    /// Whether a cell that is not empty begins with a plus sign, or with a zero before another digit.
+    /// Whether a non-empty cell starts with a plus sign, or with a zero followed by another digit.
     package var hasCodePrefix: Bool {
         if self[0] == UInt8(ascii: "+") { return true }
         let first = self[0] == UInt8(ascii: "-") ? 1 : 0
         return first + 1 < self.count && self[first] == UInt8(ascii: "0") && self[first + 1] &- UInt8(ascii: "0") < 10
     }
 
-    /// A word of at most seven bytes as an integer, so that comparing it allocates nothing.
+    /// A word of at most seven bytes, lowercased and packed into an integer so that it can be compared without
+    /// allocating.
     private var packedLowercase: UInt64 {
         var word: UInt64 = 1
         for index in 0..<self.count {

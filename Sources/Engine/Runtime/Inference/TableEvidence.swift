@@ -1,6 +1,6 @@
 internal import WireFormat
 
-/// A cell that a message can name.
+/// A cell that is quoted as an example in a message.
 struct CellExample: Hashable, Comparable, Sendable, CustomStringConvertible {
     let resource: String
 
@@ -8,7 +8,7 @@ struct CellExample: Hashable, Comparable, Sendable, CustomStringConvertible {
     let offset: Int64
     let text: String
 
-    /// Longer cells are shortened.
+    /// The length to which a cell's text is truncated.
     static let byteLimit = 60
 
     static func < (left: Self, right: Self) -> Bool {
@@ -18,7 +18,7 @@ struct CellExample: Hashable, Comparable, Sendable, CustomStringConvertible {
     var description: String { "'\(self.text)' (in the record at byte \(self.offset) of '\(self.resource)')" }
 }
 
-/// How many cells of each class a column has, and the first cell of each class.
+/// The number of cells of each class in a column, and the first cell of each class.
 package struct ColumnEvidence: Hashable, Sendable {
     struct Entry: Hashable, Sendable {
         let cellClass: CellClass
@@ -26,12 +26,14 @@ package struct ColumnEvidence: Hashable, Sendable {
         var first: CellExample
     }
 
-    /// Sorted by class, so that equal evidence compares equal.
+    /// The entries, sorted by class so that equal evidence compares equal.
     private(set) var entries: [Entry] = []
 
     package init() {}
 
-    /// Adds a cell; the cells of one value must be added in the order of their records.
+    /// Adds a cell.
+    ///
+    /// Cells must be added in the order of their records.
     package mutating func add(_ cell: Bytes, at offset: Int64, of resource: String) {
         let text = cell.trimmed
         guard let cellClass = CellClass(text) else { return }
@@ -54,13 +56,14 @@ package struct ColumnEvidence: Hashable, Sendable {
     }
 }
 
-/// What the cells of a table show about the types of its columns.
+/// The evidence that the cells of a table provide about the types of its columns.
 ///
-/// Merging is commutative and associative, so the result does not depend on how the input is divided among files, threads
-/// or nodes. ``TableSchema`` derives the types from it.
+/// Merging is commutative and associative, so the result does not depend on how the input is divided among files,
+/// threads or nodes. ``TableSchema`` derives the types from it.
 package struct TableEvidence: Hashable, Sendable {
-    /// A column in the files that have one field separator: files with different separators often differ in their
-    /// decimal separator too.
+    /// A column name and a field separator.
+    ///
+    /// Files with different field separators often use different decimal separators too.
     struct Key: Hashable, Comparable, Sendable {
         let name: String
         let separator: UInt8
@@ -68,7 +71,7 @@ package struct TableEvidence: Hashable, Sendable {
         static func < (left: Self, right: Self) -> Bool { (left.name, left.separator) < (right.name, right.separator) }
     }
 
-    /// Types are not inferred for a source with more columns.
+    /// The maximum number of columns for which types are inferred.
     package static let columnLimit = 65_536
 
     private(set) var columns: [Key: ColumnEvidence] = [:]
@@ -92,10 +95,10 @@ package struct TableEvidence: Hashable, Sendable {
 }
 
 extension TableEvidence {
-    /// A count beyond this is invalid, which keeps sums of counts from overflowing.
+    /// The largest valid count, which keeps sums of counts from overflowing.
     private static let countLimit = 1 << 46
 
-    /// The encoding for other processes.
+    /// The encoding that is sent to other processes.
     package var bytes: [UInt8] {
         var writer = MessageWriter()
         writer.write(self.sortedColumns) { column, writer in

@@ -8,18 +8,20 @@ package final class TableSchema: Sendable {
     struct Column: Hashable, Sendable {
         var type = CSVCellType.string
 
-        /// How numbers are written, by the field separator of the file.
+        /// The number format for each field separator.
         var styles: [UInt8: CSVNumberStyle] = [:]
 
-        /// A cell such as `1.250` that is read as a fraction, although nothing shows that it is one.
+        /// A cell such as `1.250` that is read as a fraction, although no evidence confirms that it is one.
         var assumedFraction: CellExample?
 
-        /// Why the column is text, if its author probably meant numbers.
+        /// The reason why the column is text, if it was probably meant to hold numbers.
         var doubt: Doubt?
     }
 
     enum Doubt: Hashable, Sendable {
-        /// A minority of the cells are not numbers; `type` is that of the others.
+        /// A minority of the cells are not numbers.
+        ///
+        /// `type` is the type of the other cells.
         case outliers(first: CellExample, loss: CellClass.Loss, count: Int64, total: Int64, type: CSVCellType)
         /// The cell is a number only if the decimal separator is known.
         case unknownSeparator(CellExample)
@@ -36,15 +38,18 @@ package final class TableSchema: Sendable {
 
     let columns: [String: Column]
 
-    /// The styles that the columns show, by the field separator of their files.
+    /// The number styles found in the columns, by the field separator of their files.
     private let tableStyles: [UInt8: Set<CSVNumberStyle>]
 
-    /// Derives the types; `decimal` is the decimal separator if the program names one.
+    /// Derives the types.
+    ///
+    /// `decimal` is the decimal separator, if the program specifies one.
     package init(_ evidence: TableEvidence, decimal: UInt8?) {
         let sorted = evidence.sortedColumns
         var tableStyles: [UInt8: Set<CSVNumberStyle>] = [:]
         for (key, column) in sorted { tableStyles[key.separator, default: []].formUnion(column.requiredStyles) }
-        // Between commas, "1,2" is as likely to be a list as a number, so it says nothing about other columns.
+        // In a comma-separated file, "1,2" is as likely to be a list as a number, so it is no evidence for other
+        // columns.
         tableStyles[CSVDialect.standardSeparator]?.remove(.comma)
         var columns: [String: Column] = [:]
         var readings: [String: [Reading]] = [:]
@@ -69,14 +74,16 @@ package final class TableSchema: Sendable {
         self.tableStyles = tableStyles
     }
 
-    /// The type of a column; one without any value is text.
+    /// Returns the type of a column.
+    ///
+    /// A column without any values is text.
     package func type(of name: String) -> CSVCellType { self.columns[name]?.type ?? .string }
 
     func style(of name: String, separator: UInt8) -> CSVNumberStyle {
         self.columns[name]?.styles[separator] ?? Self.style(own: [], table: self.tableStyles[separator] ?? [])
     }
 
-    /// A column shows its own style; if all of its numbers are valid in both, the other columns decide.
+    /// Returns a column's own style or, if all its numbers are valid in both styles, the style of the other columns.
     private static func style(own: Set<CSVNumberStyle>, table: Set<CSVNumberStyle>) -> CSVNumberStyle {
         if own.count > 1 { return .plain }
         return own.first ?? (table.count > 1 ? .unclear : table.first ?? .plain)
@@ -120,7 +127,7 @@ package final class TableSchema: Sendable {
 extension ColumnEvidence {
     fileprivate var requiredStyles: Set<CSVNumberStyle> { Set(self.entries.compactMap(\.cellClass.requiredStyle)) }
 
-    /// The first cell with a point that might separate thousands.
+    /// Returns the first cell whose point might be a thousands separator.
     ///
     /// In a comma-separated file that is unlikely, unless the column has both `980` and `1.250`.
     fileprivate func assumedFraction(separator: UInt8) -> CellExample? {

@@ -1,11 +1,11 @@
-/// Copies values that are alive from one arena to another.
+/// A copying garbage collector, which moves live values from one arena to another.
 ///
-/// What is shared stays shared, cycles of closures too; what lies outside the arena or is pinned there isn't touched, nor
-/// does it point at anything that is moved: it was there before. The copies of
-/// collections wait in a list until their elements are copied, so that depth costs no stack.
+/// It preserves sharing, including cycles of closures. Values that are outside the arena or pinned in it are left
+/// alone; they are older, so they cannot point to anything that moves. Copied collections wait in a work list until
+/// their elements are copied, so deep nesting does not use the stack.
 @safe
 struct Collector: ~Copyable {
-    /// A text or collection of the old arena.
+    /// The identity of a string or collection in the old arena.
     private struct Identity: Hashable {
         let bits: UInt64
         let meta: UInt64
@@ -19,7 +19,9 @@ struct Collector: ~Copyable {
         self.target = Arena(collecting: arena)
     }
 
-    /// Copies what a value points at, and makes the value point at the copy; false where memory doesn't suffice.
+    /// Copies the object that a value points to and redirects the value to the copy.
+    ///
+    /// Returns false if memory runs out.
     mutating func move(_ value: inout Value, from source: borrowing Arena) -> Bool {
         let isBuilder = value.rawTag == Value.builderTag
         guard isBuilder || value.holdsAddress, value.bits != 0, source.isCollected(value.bits) else { return true }
@@ -34,7 +36,9 @@ struct Collector: ~Copyable {
         return true
     }
 
-    /// Copies all that waits; false where memory doesn't suffice.
+    /// Processes the work list.
+    ///
+    /// Returns false if memory runs out.
     mutating func finish(from source: borrowing Arena) -> Bool {
         while let elements = self.waiting.popLast() {
             for index in 0..<elements.count {
@@ -73,7 +77,9 @@ struct Collector: ~Copyable {
         return copy
     }
 
-    /// The copy has as much room as the original: were it to grow with the next element, it would be garbage again.
+    /// Copies a list builder with its full capacity.
+    ///
+    /// Otherwise the next append would grow it and turn the copy into garbage.
     private mutating func copyBuilder(_ list: Value) -> Value? {
         let capacity = list.builderCapacity
         let size = Value.builderHeaderBytes + capacity * MemoryLayout<Value>.stride
@@ -88,7 +94,7 @@ struct Collector: ~Copyable {
 }
 
 extension Value {
-    /// Whether `bits` is the address of memory that may lie in an arena.
+    /// Whether `bits` is an address that may be in an arena.
     var holdsAddress: Bool {
         self.rawTag >= Tag.string.rawValue && self.rawTag <= Tag.function.rawValue || self.has(.longInteger)
     }

@@ -1,6 +1,7 @@
 package import FluentSyntax
 
-/// Why a checked program can't be compiled: limits of the bytecode, bad regexes, values that can't be there.
+/// An error in compiling a checked program, such as an exceeded bytecode limit, an invalid regex or an unsupported
+/// value.
 package struct CompilationError: Error, Hashable, Sendable {
     package let diagnostic: Diagnostic
 

@@ -2,7 +2,7 @@ internal import CKernels
 package import FluentSyntax
 internal import RegularExpressions
 
-/// A function of a ``CompiledProgram``.
+/// The index of a function in a ``CompiledProgram``.
 package struct FunctionIndex: RawRepresentable, Hashable, Sendable {
     package let rawValue: Int
 
@@ -11,25 +11,31 @@ package struct FunctionIndex: RawRepresentable, Hashable, Sendable {
     }
 }
 
-/// Bytecode with everything it refers to: immutable, shared by any number of machines and threads.
+/// Bytecode and everything that it refers to.
+///
+/// It is immutable, and can be shared by any number of machines and threads.
 @safe
 package final class CompiledProgram: Sendable {
     package struct Function: Sendable {
-        /// What messages call it; may be empty.
+        /// The name used in error messages, which may be empty.
         package let name: String
         package let parameterCount: Int
         package let registerCount: Int
         package let codeStart: Int
         package let codeCount: Int
-        /// As written: what travels when a value of it does.
+        /// The source form, which is serialised when the function is sent to another process.
         package let lambda: Lambda?
-        /// For each of `lambda.captured`: whether its closure objects hold the value, in that order.
+        /// For each element of `lambda.captured`, whether closure objects hold its value.
+        ///
+        /// They hold the values in that order.
         package let capturedInObject: [Bool]
-        /// The values of the others; nil also where a function captured itself.
+        /// The values of the other captured variables.
+        ///
+        /// An element is also nil if the function captured itself.
         package let capturedConstants: [Constant?]
     }
 
-    /// What a machine needs of a function to call it.
+    /// The information that a machine needs to call a function.
     @unsafe
     struct Entry: BitwiseCopyable {
         let code: UnsafePointer<Instruction>
@@ -48,31 +54,33 @@ package final class CompiledProgram: Sendable {
     let regexes: [RegularExpression]
     let connectors: [ConnectorShape]
 
-    /// The tables that its functions look up: the value of each is a handle with its index.
+    /// The lookup tables that the functions use.
     ///
-    /// The calls of its ``references`` follow them, because jobs look up maps as well.
+    /// Each is represented by a handle that holds its index.
+    ///
+    /// The calls for the ``references`` follow them, because jobs can also look up distributed maps.
     package let tables: [ConnectorCall]
 
-    /// The exact data that its functions name, in the same way.
+    /// The distributed collections that the functions refer to, which are also represented by handles.
     let references: [DataReference]
     package let globalNames: [String]
-    /// Where each of them is.
+    /// The slot of each global, by name.
     let globalSlots: [String: Int]
-    /// The same names as values.
+    /// The names of the globals as values.
     let globalTexts: [Value]
-    /// Globals that aren't in slots, and that messages and states may name.
+    /// The globals that have no slot, and that messages and states may refer to by name.
     let namedFunctions: [String: Value]
-    /// Whether its functions return the same for the same arguments each time: they ask neither for the time nor for a new name.
+    /// Whether the functions are deterministic, which they are if they never request the time or a new unique name.
     package let isRepeatable: Bool
 
-    /// For each builtin that calls functions: the compiled function that a value of it stands for.
+    /// The compiled function for each higher-order builtin, which runs when the builtin is called as a value.
     let stubs: [Builtin: FunctionIndex]
 
     // SAFETY: written by `init` before anything else sees the program, freed by `deinit`.
     nonisolated(unsafe) let code: UnsafeMutablePointer<Instruction>
     nonisolated(unsafe) let constants: UnsafeMutablePointer<Value>
     nonisolated(unsafe) let entries: UnsafeMutablePointer<Entry>
-    /// Constants that aren't scalars, and records of regexes.
+    /// The storage for non-scalar constants and regex records.
     private let memory: PermanentMemory
 
     init(_ parts: consuming ProgramParts) {
@@ -109,14 +117,14 @@ package final class CompiledProgram: Sendable {
         unsafe self.entries.deallocate()
     }
 
-    /// The place in the program text of the instruction before `next`.
+    /// Returns the source range of the instruction before `next`.
     func range(before next: UnsafePointer<Instruction>) -> SourceRange {
         let index = unsafe next - UnsafePointer(self.code) - 1
         return index >= 0 && index < self.ranges.count ? self.ranges[index] : SourceRange(start: 0, end: 0)
     }
 }
 
-/// What the compiler gathers for a program.
+/// The parts of a program that the compiler accumulates.
 struct ProgramParts {
     var functions: [CompiledProgram.Function] = []
     var code: [Instruction] = []
@@ -135,7 +143,7 @@ struct ProgramParts {
     let memory: PermanentMemory
 }
 
-/// An arena that lives as long as a program, and isn't written once the program is built.
+/// An arena with the lifetime of a program, which is read-only once the program is built.
 final class PermanentMemory: Sendable {
     private static let byteLimit = 1 << 30
 
@@ -147,16 +155,16 @@ final class PermanentMemory: Sendable {
     }
 }
 
-/// What a value of a regex points at, in its program's memory.
+/// The record in a program's memory to which a regex value points.
 @safe
 struct RegexRecord: BitwiseCopyable {
-    /// Index in the program's table.
+    /// The index in the program's table of regexes.
     let index: Int
     let pattern: UnsafePointer<UInt8>
     let patternCount: Int
-    /// The members where the pattern is one byte class; otherwise nil.
+    /// The members of the class if the pattern is a single byte class, and otherwise nil.
     let byteClass: UnsafePointer<weir_byte_class>?
-    /// Whether the class has a `+`.
+    /// Whether the class is followed by `+`.
     let isRepeated: Bool
 }
 

@@ -1,20 +1,20 @@
 internal import FluentSyntax
 
-/// The code of one function while it is compiled.
+/// A builder for the code of one function during compilation.
 struct FunctionBuilder {
-    /// Where the value of a variable is found.
+    /// The location of a variable's value.
     enum Location {
         case register(Int)
         /// A captured value of the running closure.
         case captured(Int)
-        /// Known when compiling.
+        /// A constant that is known at compile time.
         case constant(Int)
     }
 
-    /// Where all instructions of functions that no program text contains lie.
+    /// The source range for instructions of generated functions, which have no source text.
     static let nowhere = SourceRange(start: -1, end: -1)
     static let registerLimit = 60_000
-    /// Conditional jumps reach so far.
+    /// The maximum code length, which is bounded by the reach of conditional jumps.
     static let codeLimit = 32_000
 
     let scope: Int
@@ -40,7 +40,7 @@ struct FunctionBuilder {
         self.nextRegister = parameterCount
     }
 
-    /// The next so many registers, free until ``nextRegister`` is set back.
+    /// Allocates the next `count` registers, which stay reserved until ``nextRegister`` is reset.
     mutating func allocate(_ count: Int = 1) -> Int {
         let first = self.nextRegister
         self.nextRegister += count
@@ -57,7 +57,7 @@ struct FunctionBuilder {
 
     var position: Int { self.code.count }
 
-    /// Makes the jump at `index` go to the next instruction.
+    /// Patches the jump at `index` to go to the next instruction.
     mutating func land(_ index: Int) {
         let distance = self.code.count - index - 1
         switch self.code[index].opcode {
@@ -76,7 +76,9 @@ struct FunctionBuilder {
         self.emit(Instruction(.jumpBack, wide: target - self.code.count - 1), range)
     }
 
-    /// Ends a round of a loop over pieces of text; `target` is where its body begins.
+    /// Ends an iteration of a loop over the pieces of a split.
+    ///
+    /// `target` is the start of the loop body.
     mutating func splitAgain(state: Int, element: Int, to target: Int, _ range: SourceRange) {
         let distance = target - self.code.count - 1
         self.emit(Instruction(.splitAgain, a: state, b: element, c: distance), range)

@@ -45,7 +45,7 @@ package enum HostFunctions {
         return buffer.bytes.array
     }
 
-    /// Formats 128 random bits as a UUID of version 4 (RFC 9562).
+    /// Formats 128 random bits as a version 4 UUID (RFC 9562).
     package static func uuid(_ high: UInt64, _ low: UInt64) -> String {
         let first = high & 0xFFFF_FFFF_FFFF_0FFF | 0x4000
         let second = low & 0x3FFF_FFFF_FFFF_FFFF | 0x8000_0000_0000_0000
@@ -71,7 +71,7 @@ extension Arena {
         return value
     }
 
-    /// The error of a call that needs more memory than the arena may take.
+    /// Returns the error for a call that would exceed the arena's memory limit.
     package func limitError(at range: SourceRange) -> EvaluationError {
         EvaluationError(.memoryLimit(bytes: Int64(self.limitBytes)), at: range)
     }

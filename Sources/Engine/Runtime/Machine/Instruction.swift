@@ -1,13 +1,14 @@
-/// One step of a compiled function: 8 bytes.
+/// An 8-byte instruction of a compiled function.
 ///
-/// `a`, `b` and `c` are registers unless the opcode says otherwise. Jumps are relative to the next instruction: in `c`
-/// where an instruction has two registers, in `b` and `c` together (`wide`) where it has at most one.
+/// `a`, `b` and `c` are registers unless the opcode specifies otherwise. Jumps are relative to the next instruction.
+/// The distance is in `c` if the instruction has two registers, and in `b` and `c` together (`wide`) if it has at most
+/// one.
 @frozen
 package struct Instruction: BitwiseCopyable, Sendable {
-    /// From the lowest byte on: opcode, `extra`, `a`, `b`, `c`.
+    /// The opcode, `extra`, `a`, `b` and `c`, starting from the lowest byte.
     ///
-    /// One word, of which each instruction takes what it needs: with fields of their own, all of them are loaded before it
-    /// is known which instruction it is, and put together again for a call.
+    /// A single word lets each instruction extract only what it needs. Separate fields would all be loaded before
+    /// dispatch, and reassembled for a call.
     private var bits: UInt64
 
     init(_ opcode: Opcode, extra: UInt8 = 0, a: Int = 0, b: Int = 0, c: Int = 0) {
@@ -26,7 +27,7 @@ package struct Instruction: BitwiseCopyable, Sendable {
         unsafe unsafeBitCast(UInt8(truncatingIfNeeded: self.bits), to: Opcode.self)
     }
 
-    /// A small number: how many arguments, or which builtin reports an error.
+    /// A small operand: an argument count, or the builtin to name in an error.
     @inline(__always)
     package var extra: UInt8 { UInt8(truncatingIfNeeded: self.bits >> 8) }
 
@@ -45,18 +46,18 @@ package struct Instruction: BitwiseCopyable, Sendable {
     @inline(__always)
     var jump: Int { Int(truncatingIfNeeded: Int64(bitPattern: self.bits) >> 48) }
 
-    /// The same instruction with another distance in `wide`.
+    /// Returns a copy of the instruction with a different jump distance in `wide`.
     func jumping(wide distance: Int) -> Instruction {
         Instruction(self.opcode, extra: self.extra, a: Int(self.a), b: distance, c: distance >> 16)
     }
 
-    /// The same instruction with another distance in `c`.
+    /// Returns a copy of the instruction with a different jump distance in `c`.
     func jumping(_ distance: Int) -> Instruction {
         Instruction(self.opcode, extra: self.extra, a: Int(self.a), b: Int(self.b), c: distance)
     }
 }
 
-/// What an instruction does.
+/// The operation that an instruction performs.
 @frozen
 package enum Opcode: UInt8, Sendable {
     /// a ← constant number `wide`
@@ -70,11 +71,11 @@ package enum Opcode: UInt8, Sendable {
     /// global slot `wide` ← a
     case storeGlobal
     case jump
-    /// Counts a step, and may collect garbage, before it jumps.
+    /// Jumps backwards, after counting a step and possibly collecting garbage.
     case jumpBack
     case jumpIfFalse
     case jumpIfTrue
-    /// To `c` unless a < b.
+    /// Jumps by c unless a < b.
     case jumpUnlessLess
     case jumpUnlessLessOrEqual
     case jumpUnlessGreater
@@ -84,76 +85,100 @@ package enum Opcode: UInt8, Sendable {
     case add
     case subtract
     case multiply
-    /// a ← b plus the signed number c; `extra` is the builtin that was written.
+    /// a ← b plus the signed number c.
+    ///
+    /// `extra` is the builtin that appears in the source.
     case addImmediate
-    /// a ← builtin number c of `extra` arguments from b on
+    /// a ← builtin number c, called with `extra` arguments starting at b
     case builtin
-    /// Emits key a, value b.
+    /// Emits key a with value b.
     case emit
-    /// Emits key a, value constant number `wide`.
+    /// Emits key a with constant number `wide` as the value.
     case emitConstant
-    /// a ← function number c of arguments from b on; the callee's registers begin at b.
+    /// a ← function number c, called with arguments starting at b.
+    ///
+    /// The callee's registers start at b.
     case call
-    /// a ← function value b of `extra` arguments from b + 1 on
+    /// a ← function value b, called with `extra` arguments starting at b + 1
     case callValue
-    /// a ← function value b of the elements of list b + 1; `extra` is the builtin that applies.
+    /// a ← function value b, called with the elements of list b + 1.
+    ///
+    /// `extra` is the builtin that makes the call.
     case applyValue
     case returnValue
-    /// a ← closure of function number b over `extra` values from c on
+    /// a ← closure of function number b, capturing `extra` values starting at c
     case makeClosure
     /// captured value number b of closure a ← c
     case patchCapture
-    /// a ← list of c values from b on
+    /// a ← list of c values starting at b
     case makeList
-    /// a ← map of c pairs from b on
+    /// a ← map of c pairs starting at b
     case makeMap
-    /// a ← empty list under construction
+    /// a ← empty list builder
     case builderBegin
-    /// Appends b to the list under construction a.
+    /// Appends b to the list builder a.
     case builderAppend
     /// Appends all elements of list b.
     case builderAppendAll
-    /// The list under construction a becomes a list.
+    /// Converts the list builder a to a list.
     case builderFinish
-    /// Registers a, a + 1 ← state of an iteration over b; `extra` is the operation that reports an error.
+    /// Registers a, a + 1 ← state of an iteration over b.
+    ///
+    /// `extra` is the operation to name in an error.
     case iterateBegin
-    /// b ← next element of iteration a, or to c.
+    /// b ← next element of iteration a.
+    ///
+    /// Jumps by c at the end.
     case iterateNext
     /// Registers a … a + 3 ← state of splitting text b at separator c.
     case splitBegin
-    /// b ← next piece of split a, or to c.
+    /// b ← next piece of split a.
+    ///
+    /// Jumps by c at the end.
     case splitNext
-    /// The end of a round of such a loop: counts a step as ``jumpBack`` does; b ← next piece of split a, and to c, or on.
+    /// Ends an iteration over a split, counting a step like ``jumpBack``.
+    ///
+    /// If split a has another piece, stores it in b and jumps by c.
     case splitAgain
     /// Registers a … a + 2 ← state of a range whose start, end and step are in b … b + 2.
     case rangeBegin
     case rangeNext
-    /// Fails unless a is a function; `extra` is the builtin that wants one.
+    /// Fails unless a is a function.
+    ///
+    /// `extra` is the builtin that requires one.
     case checkFunction
-    /// To c unless a is a list of b elements.
+    /// Jumps by c unless a is a list of b elements.
     case jumpUnlessList
-    /// To c unless a is a symbol or keyword with the text of b.
+    /// Jumps by c unless a is a symbol or keyword with the text of b.
     case jumpUnlessHead
     /// a ← element number c of list b
     case loadElement
-    /// To `wide` unless a is a map.
+    /// Jumps by `wide` unless a is a map.
     case jumpUnlessMap
-    /// a ← value of key a in map b, or to c.
+    /// a ← value of key a in map b.
+    ///
+    /// Jumps by c if the key is missing.
     case matchKey
     case noMatch
-    /// Errors from here on go to `wide` with the thrown value in a.
+    /// Installs a handler: later errors jump by `wide`, with the thrown value in a.
     case pushHandler
-    /// The same for cleanup: a is the number of the pending error. Errors that can't be caught go there where `extra` is 1.
+    /// Installs a cleanup handler, which receives the number of the pending error in a.
+    ///
+    /// If `extra` is 1, it also runs for uncatchable errors.
     case pushCleanup
     case popHandler
-    /// Fails again with the pending error number a.
+    /// Rethrows the pending error number a.
     case rethrow
-    /// a ← connector number c of the program, made of arguments and options from b on
+    /// a ← connector number c of the program, built from the arguments and options starting at b
     case connector
-    /// `extra` is the builtin that needs it; a is what says how long it may take.
+    /// Starts a transaction.
+    ///
+    /// `extra` is the builtin that needs it, and a specifies its time limit.
     case beginTransaction
-    /// a ← whether all that was done since counts; otherwise it is to be done again.
+    /// a ← whether the transaction committed.
+    ///
+    /// If it did not, it must be retried.
     case endTransaction
-    /// a ← whether it is to be done again, although it failed with the pending error number b.
+    /// a ← whether the transaction must be retried, although it failed with the pending error number b.
     case failTransaction
 }

@@ -1,8 +1,8 @@
 package import FluentSyntax
 
-/// Evaluates the calls on distributed data in the functions of a job, for one machine.
+/// An evaluator for the calls on distributed data in a job's functions, used by one machine.
 package protocol JobDataCalls: AnyObject {
-    /// Returns nil if the call is one for the machine's host.
+    /// Performs a call, or returns nil if the machine's host must handle it.
     func perform(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,
@@ -11,9 +11,9 @@ package protocol JobDataCalls: AnyObject {
     ) throws(EvaluationError) -> Value?
 }
 
-/// The distributed data that the functions of a job may use, whatever their host is.
+/// The distributed data that a job's functions may use, regardless of their host.
 ///
-/// All values are equal, because limits are compared by what they allow.
+/// All instances are equal, so that they do not affect the comparison of limits.
 package struct JobDataAccess: Hashable, Sendable {
     let makeCalls: @Sendable ([DataReference]) -> any JobDataCalls
 

@@ -1,9 +1,9 @@
 internal import FluentSyntax
 
-/// Lists that loops build, and sequences that have no room in memory.
+/// Support for lists that loops build, including those that do not fit in memory.
 ///
-/// What a loop makes of all values of a key may be as much as these are. Where a list takes a large part of the record's
-/// memory, its elements go to the host, which hands them out again as a stream; to the program both are lists.
+/// A loop over all values of a key may produce as much data as it reads. If a list takes a large part of the record's
+/// memory, its elements are handed to the host, which returns them as a stream. The program sees a list in both cases.
 extension Machine where Host: ~Copyable {
     @inline(__always)
     mutating func append(_ value: Value, to register: UInt16, _ registers: Registers) throws(Code) {
@@ -12,10 +12,12 @@ extension Machine where Host: ~Copyable {
             list.count == list.builderCapacity ? try self.makeRoom(in: list).appended(value) : list.appended(value)
     }
 
-    /// Shorter lists always stay: an element may be as large as it likes, but then few fit a record anyway.
+    /// The minimum length of a list that is handed to the host.
+    ///
+    /// Elements can be large, but then few fit in a record anyway.
     private static var keptCountMinimum: Int { 1_024 }
 
-    /// Of a list that has elements elsewhere.
+    /// The in-memory capacity of a list whose other elements are held by the host.
     private static var keptCapacity: Int { 4_096 }
 
     @inline(never)
@@ -23,7 +25,7 @@ extension Machine where Host: ~Copyable {
         let stream = list.builderStream
         guard stream != nil || self.isLarge(list) else { return try self.workspace.growing(list) }
         guard let number = try self.keep(list.elements, in: stream) else { return try self.workspace.growing(list) }
-        // What lies there is in use no longer; a long list would only be in the way.
+        // The elements are no longer needed here. Reuse the buffer only if it is small.
         let isReused = list.builderCapacity <= Self.keptCapacity
         let room =
             isReused
@@ -33,7 +35,7 @@ extension Machine where Host: ~Copyable {
         return room
     }
 
-    /// Whether a list would leave others too little memory if it grew.
+    /// Returns whether growing a list would leave too little memory for other values.
     private func isLarge(_ list: Value) -> Bool {
         guard list.count >= Self.keptCountMinimum else { return false }
         let grownBytes = self.workspace.builderBytes(capacity: 2 * list.count)
@@ -43,7 +45,7 @@ extension Machine where Host: ~Copyable {
     private mutating func keep(_ elements: Elements, in stream: Int?) throws(Code) -> Int? {
         do throws(EvaluationError) {
             guard let number = try self.host.keep(elements, in: stream) else {
-                // Some are elsewhere already, and these can't go there.
+                // The host already holds some elements but cannot take these.
                 if stream != nil { throw EvaluationError(self.workspace.memoryLimit, at: self.failingRange()) }
                 return nil
             }
@@ -53,7 +55,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// The list that a loop has built, or the stream of what it was.
+    /// Returns the list that a loop has built, or a stream if the host holds its elements.
     mutating func finished(_ list: Value) throws(Code) -> Value {
         guard let stream = list.builderStream else { return list.finishedBuilder }
         _ = try self.keep(list.elements, in: stream)

@@ -1,8 +1,9 @@
 package import FluentSyntax
 
-/// Functions that a program hands to its host, and that are called when there is something to say.
+/// Support for callbacks, which a program passes to its host to be called when an event occurs.
 extension Machine where Host: ~Copyable {
-    /// Keeps the last argument, a function or a map of them; the host finds its number behind the arguments.
+    /// Retains the last argument, a function or a map of functions, and appends its number to the arguments for the
+    /// host.
     mutating func hold(_ arguments: Elements) throws(Code) -> Elements {
         let extended = try self.workspace.makeElements(arguments.count + 1)
         for index in 0..<arguments.count { extended[index] = arguments[index] }
@@ -11,16 +12,16 @@ extension Machine where Host: ~Copyable {
         return extended
     }
 
-    /// Calls a function that was kept.
+    /// Calls a retained function.
     ///
     /// - Parameters:
-    ///   - number: What the host was given with it.
-    ///   - member: The key at which it lies where a map was kept.
-    ///   - arguments: As JSON.
-    ///   - stored: Further arguments, as exact data have them; nil for nil.
-    ///   - range: Where the function was given.
-    /// - Returns: Nil where there is no such member.
-    /// - Throws: What the function fails with.
+    ///   - number: The number that the host received for the function.
+    ///   - member: The key of the function, if a map was retained.
+    ///   - arguments: The arguments as JSON.
+    ///   - stored: Further arguments in the encoding of the store. A nil element is passed as the value nil.
+    ///   - range: The source range at which the function was passed.
+    /// - Returns: The function's result, or nil if there is no such member.
+    /// - Throws: The error that the function raises.
     package mutating func call(
         held number: Int,
         member: String? = nil,
@@ -66,7 +67,7 @@ extension Machine where Host: ~Copyable {
 }
 
 extension Workspace {
-    /// Copies the text, which the value may point at.
+    /// Parses JSON from a copy of the text, because the value may point into it.
     fileprivate mutating func value(ofJSON text: [UInt8]) throws(Code) -> Value {
         let arguments = try self.makeElements(1)
         guard let copy = self.arena.makeText(.string, utf8: String(decoding: text, as: UTF8.self)) else {
@@ -78,7 +79,7 @@ extension Workspace {
 }
 
 extension Value {
-    /// What a map has at a keyword or string.
+    /// Returns the value of a map for a keyword or string key.
     package func member(_ name: String) -> Value? {
         (0..<self.count).first { index in
             let key = self.pairs[2 * index]

@@ -1,8 +1,10 @@
 internal import FluentSyntax
 
-/// Entering and leaving functions.
+/// Function calls and returns.
 extension Machine where Host: ~Copyable {
-    /// Performs a call instruction: afterwards `next` and `base` are those of what runs now.
+    /// Performs a call instruction.
+    ///
+    /// Afterwards `next` and `base` refer to the function that is now running.
     @inline(never)
     mutating func enter(_ i: Instruction, _ registers: Registers) throws(Code) {
         self.workspace.countUnchecked()
@@ -18,7 +20,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Goes back to the caller; its next instruction.
+    /// Returns to the caller, and returns the address of the caller's next instruction.
     @inline(__always)
     mutating func leave() -> UnsafePointer<Instruction> {
         self.depth &-= 1
@@ -28,11 +30,11 @@ extension Machine where Host: ~Copyable {
         return unsafe frame.returnAddress
     }
 
-    /// The register of the caller that the function which just returned was called for.
+    /// The caller's register that receives the result of the function that has just returned.
     @inline(__always)
     var returned: UInt16 { UInt16(truncatingIfNeeded: unsafe self.frames[self.depth].destination) }
 
-    /// Makes a function run whose arguments are in the stack from `base` on.
+    /// Pushes a frame for a function whose arguments are on the stack starting at `base`.
     @inline(__always)
     private mutating func push(
         _ entry: CompiledProgram.Entry,
@@ -62,7 +64,7 @@ extension Machine where Host: ~Copyable {
         unsafe self.next = entry.code
     }
 
-    /// Calls a value whose arguments are in the stack from `first` on, with the value itself before them.
+    /// Calls a value whose arguments are on the stack starting at `first`, directly after the value itself.
     private mutating func callValue(
         _ function: Value,
         at first: Int,
@@ -88,7 +90,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Replaces the arguments by one list for a function that `fnil` returned, and fails for any other function.
+    /// Packs the arguments into one list for a function that `fnil` returned, and fails for any other function.
     @inline(never)
     private mutating func packArguments(for function: Int, at first: Int, _ count: Int) throws(Code) {
         let called = self.program.functions[function]
@@ -133,7 +135,7 @@ extension Machine where Host: ~Copyable {
             unsafe self.stack[first + 3] = Value(.list, of: extras)
         }
         if builtin == .sortBy, count == 2 {
-            // The compiled form always takes an order.
+            // The compiled form always takes a comparison function.
             self.growStack(to: first + 3)
             unsafe self.stack[first + 2] = self.stack[first + 1]
             unsafe self.stack[first + 1] = Value(.builtin, bits: UInt64(Builtin.less.rawValue))
@@ -145,7 +147,7 @@ extension Machine where Host: ~Copyable {
         unsafe try self.push(unsafe self.program.entries[stub.rawValue], base: first, destination: destination)
     }
 
-    /// Looks a keyword up: `(:key map default)`.
+    /// Calls a keyword as a lookup: `(:key map default)`.
     private mutating func callKeyword(
         _ keyword: Value,
         at first: Int,
@@ -177,20 +179,20 @@ extension Machine where Host: ~Copyable {
         var list = registers[i.b, 1]
         if list.has(.stream) { list = try self.materialise(list) }
         let elements = try self.workspace.elements(list, .apply)
-        // Behind the caller's registers nothing is in use.
+        // The stack after the caller's registers is unused.
         let first = self.extent &+ 1
         let limit = self.workspace.limits.memoryBytes / MemoryLayout<Value>.stride
         guard elements.count < limit else { throw self.workspace.memoryLimit }
         self.growStack(to: first + elements.count + 1)
         unsafe self.stack[first - 1] = function
         for index in 0..<elements.count { unsafe self.stack[first + index] = elements[index] }
-        // The window that is scanned for garbage begins before these and ends behind them.
+        // The range that the garbage collector scans includes these arguments.
         try self.callValue(function, at: first, elements.count, destination: Int(i.a))
     }
 }
 
 extension Value {
-    /// The builtin that a value stands for.
+    /// The builtin that the value represents.
     var builtin: Builtin {
         guard let builtin = Builtin(rawValue: UInt16(truncatingIfNeeded: self.bits)) else {
             preconditionFailure("only builtins are stored under their tag")

@@ -1,10 +1,10 @@
 internal import FluentSyntax
 
-/// Collecting garbage: what registers and globals reach is copied to a new arena.
+/// Garbage collection, which copies everything reachable from registers and globals to a new arena.
 ///
-/// Whoever calls a function may go on using all values that he had: they are pinned when the call begins. Only what the
-/// call itself makes is moved, and nobody outside of the machine has that before it returns. A host that is given a value
-/// in the middle of a call copies what it keeps.
+/// The caller of a function may keep using all of its existing values, because they are pinned when the call starts.
+/// Only values that the call creates are moved, and no code outside the machine has those before the call returns. A
+/// host that receives a value during a call must copy anything that it retains.
 extension Machine where Host: ~Copyable {
     @inline(never)
     mutating func collectGarbage() throws(Code) {
@@ -40,20 +40,22 @@ extension Machine where Host: ~Copyable {
         let usedBytes = self.workspace.arena.usedBytes
         let movedBytes = usedBytes - arena.pinnedBytes
         self.workspace.arena.replace(arena, isSpoiled: self.workspace.limits.isStressed)
-        // Before there is no room left, too.
+        // Collect again before the memory limit is reached.
         let limitBytes = self.workspace.limits.memoryBytes
         self.collectionThreshold = Swift.max(
             self.firstThreshold,
             Swift.min(usedBytes * 2, (usedBytes + limitBytes) / 2)
         )
         guard self.workspace.limits.isStressed else { return }
-        // Where much is alive, to move it each time would take for ever.
+        // With much live data, moving it at every opportunity would take too long.
         self.collectionThreshold = movedBytes < Self.stressedBytes ? self.firstThreshold : usedBytes + movedBytes / 8
     }
 
     private static var stressedBytes: Int { 64 << 10 }
 
-    /// Collects what the forms before have left, if it is much: nothing in registers is alive.
+    /// Collects the garbage of earlier top-level forms, if there is enough of it.
+    ///
+    /// No register is live at this point.
     mutating func collectBetweenForms() throws(Code) {
         self.depth = 0
         self.extent = 1

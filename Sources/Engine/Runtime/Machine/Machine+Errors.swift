@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// What happens when an instruction fails.
+/// Error handling for failed instructions.
 extension Machine where Host: ~Copyable {
-    /// Continues at the innermost `try`, or fails for good.
+    /// Continues at the innermost `try`, or throws the error if there is none.
     mutating func recover(from code: Code) throws(EvaluationError) {
         guard !self.host.isSuspending(after: code), !self.workspace.isPreempted else {
             let range = self.failingRange()
@@ -31,13 +31,13 @@ extension Machine where Host: ~Copyable {
             let caught = try self.caughtValue(error.code)
             unsafe self.stack[register] = caught
         } catch {
-            // There is no memory left for the error's map: nothing can be caught then.
+            // There is no memory left for the error's map, so the error cannot be caught.
             unsafe self.recoveries.removeAll()
             throw EvaluationError(error, at: self.failingRange())
         }
     }
 
-    /// The innermost that takes such an error; those inside it are over.
+    /// Pops and returns the innermost handler that accepts the error, discarding the handlers inside it.
     private mutating func takeRecovery(from code: Code) -> Recovery? {
         while let recovery = unsafe self.recoveries.popLast() {
             if unsafe code.isCatchable || recovery.takesAll { return unsafe recovery }
@@ -45,21 +45,23 @@ extension Machine where Host: ~Copyable {
         return nil
     }
 
-    /// The error that a `rethrow` instruction is failing with.
+    /// Returns the pending error if the failing instruction is a `rethrow`.
     private mutating func rethrownError() -> EvaluationError? {
         let instruction = unsafe (self.next - 1).pointee
         guard instruction.opcode == .rethrow else { return nil }
         let index = Int(unsafe self.stack[self.base + Int(instruction.a)].integer)
         let error = self.pendingErrors[index]
-        // The cleanup may have thrown and caught something else.
+        // The cleanup may have thrown and caught another value.
         self.thrown = self.pendingValues[index]
-        // Later ones were left behind by cleanups that failed themselves.
+        // Later entries were left over by cleanups that failed themselves.
         self.pendingErrors.removeSubrange(index...)
         self.pendingValues.removeSubrange(index...)
         return error
     }
 
-    /// Where the running instruction was written; code that no text contains fails where it was called.
+    /// Returns the source range of the running instruction.
+    ///
+    /// For generated code, it is the range of the call.
     func failingRange() -> SourceRange {
         var range = unsafe self.program.range(before: self.next)
         var level = self.depth
@@ -105,7 +107,9 @@ extension Machine where Host: ~Copyable {
 }
 
 extension EvaluationError.Code {
-    /// Limits of a record and its cancellation can't be caught: what caught them would run on.
+    /// Whether a program can catch the error.
+    ///
+    /// Cancellation and exceeded record limits are uncatchable, because the handler would keep running.
     var isCatchable: Bool {
         switch self {
         case .stepLimit, .memoryLimit, .callDepthLimit, .cancelled, .lookupFailed: false

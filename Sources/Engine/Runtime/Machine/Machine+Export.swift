@@ -1,11 +1,14 @@
 package import FluentSyntax
 internal import JobPlan
 
-/// Values that leave a machine.
+/// The export of values from a machine.
 extension Machine where Host: ~Copyable {
-    /// A value as it travels to workers, with the globals that it needs where it is a function.
+    /// Converts a value to the form that is sent to workers.
     ///
-    /// - Throws: It holds something that can't travel: a stream, a job, a function that captured itself.
+    /// A function includes the globals that it needs.
+    ///
+    /// Throws if the value contains something that cannot be serialised: a stream, a job or a function that captured
+    /// itself.
     package func export(_ value: Value, at range: SourceRange) throws(EvaluationError) -> Constant {
         let constant = try self.constant(value, at: range, depth: 0)
         guard case .function(let closure) = constant else { return constant }
@@ -13,14 +16,16 @@ extension Machine where Host: ~Copyable {
         return .function(Closure(lambda: closure.lambda, captured: closure.captured, globals: globals))
     }
 
-    /// Those that a function names, and those that they name: of a large program a function needs a few.
+    /// Returns the globals that a function refers to, directly or indirectly.
+    ///
+    /// In a large program these are only a few.
     private func globals(reachedFrom closure: Closure, at range: SourceRange) -> [String: Constant] {
         var globals: [String: Constant] = [:]
         var seen: Set<String> = []
         var waiting = closure.reachableGlobalNames
         while let name = waiting.popLast() {
             guard seen.insert(name).inserted, let global = self.global(name) else { continue }
-            // Globals that can't travel are of no use to a lambda; one that names them fails as undefined.
+            // Skip globals that cannot be serialised. A lambda that uses one fails with an undefined name.
             guard let exported = try? self.constant(global, at: range, depth: 0) else { continue }
             globals[name] = exported
             waiting += exported.closures.flatMap(\.reachableGlobalNames)
@@ -88,7 +93,9 @@ extension Machine where Host: ~Copyable {
         return stride(from: 0, to: constants.count, by: 2).map { ConstantEntry(constants[$0], constants[$0 + 1]) }
     }
 
-    /// Globals are added once, to the closure that travels: those inside it find them there.
+    /// Exports a closure without globals.
+    ///
+    /// They are added once, to the outermost closure, where nested closures find them.
     private func closure(_ value: Value, at range: SourceRange, depth: Int) throws(EvaluationError) -> Closure {
         let function = self.program.functions[value.closureFunction]
         guard let lambda = function.lambda else {

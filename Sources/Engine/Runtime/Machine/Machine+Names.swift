@@ -1,8 +1,10 @@
 internal import FluentSyntax
 
-/// Functions that travel by their names.
+/// Support for functions that are serialised by name.
 extension Machine where Host: ~Copyable {
-    /// Sets a global; a closure that has no name yet gets that of the global.
+    /// Sets a global.
+    ///
+    /// A closure that has no name yet takes the name of the global.
     mutating func define(_ slot: Int, as value: Value) throws(Code) {
         var value = value.isOnlyName ? self.function(calledLike: value) ?? value : value
         if value.has(.function), value.closureName == nil {
@@ -15,7 +17,9 @@ extension Machine where Host: ~Copyable {
         unsafe self.globals[slot] = value
     }
 
-    /// What a function stands for that is only a name; nil where this program has none of that name.
+    /// Resolves a function that is only a name.
+    ///
+    /// Returns nil if this program has no function of that name.
     func function(calledLike other: Value) -> Value? {
         guard let name = other.functionName else { return nil }
         if let defined = self.program.namedFunctions[name] ?? self.global(name) {

@@ -60,7 +60,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// What happens at the end of a loop's round, rarely.
+    /// Performs the occasional work at the end of a loop iteration: refilling steps and collecting garbage.
     @inline(never)
     mutating func finishRound() throws(Code) {
         if self.workspace.stepsLeft < 0 { try self.workspace.refillOrPreempt() }
@@ -96,7 +96,7 @@ extension Machine where Host: ~Copyable {
         case .workspace: return try self.workspace.perform(builtin, arguments)
         case .host: return try self.performInHost(builtin, arguments)
         case .hostWithCallback: return try self.performInHost(builtin, try self.hold(arguments))
-        // The entries of a distributed map are not in its value.
+        // The entries of a distributed map are not stored in its value.
         case .hostForDistributedMap:
             switch arguments[0].dataForm {
             case .map, .set: return try self.performInHost(builtin, arguments)
@@ -129,7 +129,9 @@ extension Machine where Host: ~Copyable {
     }
 }
 
-/// Where the machine sends a call: the table of builtins, reduced to one byte per row for the inner loop.
+/// The handler for a builtin call.
+///
+/// It condenses the table of builtins to one byte per row for the inner loop.
 private enum BuiltinRoute {
     case workspace
     case machine

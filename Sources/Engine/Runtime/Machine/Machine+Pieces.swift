@@ -1,10 +1,10 @@
-/// Loops that only emit the pieces of a split.
+/// A fast path for loops that only emit the pieces of a split.
 extension Machine where Host: ~Copyable {
-    /// Goes on with a loop that emits each piece at bytes of a class under one scalar: rounds without instructions.
-    ///
-    /// The machine stands before the `splitAgain` of that loop, and stands there again afterwards, with fewer pieces left.
-    /// Pieces that are long or empty, the end of the text, and a buffer or slice of steps that is used up are left to the
+    /// Runs iterations of a loop that splits at a byte class and emits each piece with one scalar, without executing
     /// instructions.
+    ///
+    /// The machine is at the loop's `splitAgain` both before and after the call, with fewer pieces left. The regular
+    /// instructions handle long or empty pieces, the end of the text, a full buffer and an exhausted step budget.
     @inline(never)
     mutating func emitPieces(_ i: Instruction, _ value: Value, _ registers: Registers) {
         let separator = registers[i.a, 2]

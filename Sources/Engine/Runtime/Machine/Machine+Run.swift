@@ -1,8 +1,10 @@
 internal import FluentSyntax
 
-/// The loop over instructions.
+/// The interpreter loop.
 extension Machine where Host: ~Copyable {
-    /// Runs until the first call returns; errors go to the innermost `try`.
+    /// Runs until the outermost call returns.
+    ///
+    /// Errors go to the innermost `try`.
     mutating func runToEnd() throws(EvaluationError) -> Value {
         while true {
             do throws(Code) {
@@ -13,10 +15,10 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Runs from `next` until the first call returns.
+    /// Runs from `next` until the outermost call returns.
     ///
-    /// Instructions that can't fail are written here, with pointers in local variables; all others note where they are
-    /// in `next`, which is how errors find their place, and call a method.
+    /// Instructions that cannot fail are implemented inline, with pointers in local variables. All others store their
+    /// position in `next`, from which errors get their source range, and call a method.
     private mutating func run() throws(Code) -> Value {
         var pc = unsafe self.next
         var registers = unsafe Registers(self.stack + self.base)
@@ -171,9 +173,9 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Emits; and where the loop that ends here only emits the pieces of a split, goes on with its next rounds.
+    /// Emits a pair and, if the enclosing loop only emits the pieces of a split, runs its next iterations.
     ///
-    /// Where the pair doesn't fit, the host takes it.
+    /// If the pair does not fit in the buffer, it is passed to the host.
     @inline(__always)
     private mutating func emitRounds(
         _ registers: Registers,
@@ -187,12 +189,12 @@ extension Machine where Host: ~Copyable {
         }
         let again = unsafe pc.pointee
         guard again.opcode == .splitAgain else { return }
-        // Back over itself and the emit.
+        // A jump of -2 skips back over this instruction and the emit.
         if again.b == key, again.jump == -2 { self.emitPieces(again, value, registers) }
         _ = unsafe self.splitAgain(&pc, registers)
     }
 
-    /// Whether register a holds a list of b elements.
+    /// Returns whether register a holds a list of b elements.
     @inline(__always)
     private mutating func isList(
         _ i: Instruction,
@@ -222,10 +224,10 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Performs the `splitAgain` that comes next, if one does and its piece is at hand: many loops end with an `emit`, and
-    /// going through the switch costs as much as finding the piece.
+    /// Executes the next instruction if it is a `splitAgain` whose piece is ready, and returns whether `pc` is now at
+    /// the start of the loop.
     ///
-    /// - Returns: Whether `pc` is now at the beginning of the loop.
+    /// Many loops end with an `emit`, and dispatching through the switch costs as much as finding the piece.
     @inline(__always)
     private mutating func splitAgain(_ pc: inout UnsafePointer<Instruction>, _ registers: Registers) -> Bool {
         let i = unsafe pc.pointee
@@ -237,7 +239,7 @@ extension Machine where Host: ~Copyable {
         return true
     }
 
-    /// Counts the round of a loop that ends before `pc`, and collects garbage if there is much.
+    /// Counts the loop iteration that ends before `pc`, and collects garbage if the threshold is exceeded.
     @inline(__always)
     private mutating func countRound(_ pc: UnsafePointer<Instruction>) throws(Code) {
         self.workspace.countUnchecked()
@@ -247,7 +249,9 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// The next piece of a split; false when there is none.
+    /// Loads the next piece of a split.
+    ///
+    /// Returns false if there is none.
     @inline(__always)
     private mutating func nextPiece(
         _ i: Instruction,
@@ -260,7 +264,9 @@ extension Machine where Host: ~Copyable {
         return try self.workspace.nextPiece(i, registers)
     }
 
-    /// The next element of a list or set; false where it is another sequence, or at its end.
+    /// Loads the next element of a list or set.
+    ///
+    /// Returns false at the end, and for any other kind of sequence.
     @inline(__always)
     private func nextElement(_ i: Instruction, _ registers: Registers) -> Bool {
         let sequence = registers[i.a]

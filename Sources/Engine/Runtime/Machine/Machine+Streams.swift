@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Sequences in loops, and streams that the host feeds.
+/// Iteration over sequences, including streams that the host supplies.
 extension Machine where Host: ~Copyable {
-    /// Registers a and a + 1 become the sequence and the index of its next element.
+    /// Stores the sequence in register a, and the index of its next element in register a + 1.
     mutating func beginIteration(_ i: Instruction, _ registers: Registers) throws(Code) {
         let sequence = registers[i.b]
         guard Workspace.isSequence(sequence) else {
@@ -12,12 +12,14 @@ extension Machine where Host: ~Copyable {
                 found: sequence.typeName
             )
         }
-        // A set's elements lie in memory as a list's do.
+        // A set has the same memory layout as a list.
         registers[i.a] = sequence.has(.set) ? Value(.list, of: sequence.elements) : sequence
         registers[i.a, 1] = Value(Int64(0))
     }
 
-    /// The next element of what isn't a list; false at the end of any sequence.
+    /// Loads the next element of a sequence that is not a list.
+    ///
+    /// Returns false at the end of any sequence.
     @inline(never)
     mutating func nextElementSlowly(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
         let sequence = registers[i.a]
@@ -37,11 +39,11 @@ extension Machine where Host: ~Copyable {
         return true
     }
 
-    /// The value number `index` of a stream, or nil when it has no more.
+    /// Returns the value at `index` in a stream, or nil if the stream has ended.
     mutating func pull(_ stream: Int, _ index: Int) throws(Code) -> Value? {
         while self.streamPositions.count <= stream { self.streamPositions.append(0) }
         if self.streamPositions[stream] != index {
-            // Another loop over the same stream was in between.
+            // Another loop has read the same stream in the meantime.
             do throws(EvaluationError) {
                 try self.host.rewind(stream)
             } catch {
@@ -59,7 +61,7 @@ extension Machine where Host: ~Copyable {
     @inline(__always)
     private mutating func pullNext(_ stream: Int) throws(Code) -> Value? {
         do throws(EvaluationError) {
-            // The end counts as a position too: a stream that has ended is rewound before it is read again.
+            // The end also advances the position, so that a finished stream is rewound before it is read again.
             self.streamPositions[stream] &+= 1
             return try self.host.next(of: stream, in: &self.workspace.arena)
         } catch {
@@ -67,7 +69,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// All values of a stream as a list.
+    /// Returns all values of a stream as a list.
     mutating func materialise(_ stream: Value) throws(Code) -> Value {
         var list = Value.emptyBuilder
         var index = 0
@@ -79,13 +81,13 @@ extension Machine where Host: ~Copyable {
         return list.finishedBuilder
     }
 
-    /// A value as it may be kept, compared and handed on: a stream becomes the list of its values.
+    /// Returns a value that can be stored, compared and passed on, by converting a stream to a list.
     @inline(__always)
     mutating func settled(_ value: Value) throws(Code) -> Value {
         value.has(.stream) ? try self.materialise(value) : value
     }
 
-    /// The same for some registers, in place.
+    /// Converts the streams in some registers to lists, in place.
     mutating func settle(_ registers: Elements) throws(Code) -> Elements {
         for index in 0..<registers.count where registers[index].has(.stream) {
             registers[index] = try self.materialise(registers[index])
@@ -100,7 +102,9 @@ extension Machine where Host: ~Copyable {
         for index in 0..<elements.count { try self.append(elements[index], to: i.a, registers) }
     }
 
-    /// Builtins that needn't hold all values of a stream at once; nil where it must become a list.
+    /// Performs a builtin without holding all values of a stream in memory.
+    ///
+    /// Returns nil if the stream must be converted to a list.
     mutating func performOnStream(
         _ builtin: Builtin,
         _ arguments: Elements,
@@ -118,7 +122,7 @@ extension Machine where Host: ~Copyable {
         case .second: return try self.pull(Int(arguments[0].bits), 1) ?? .nil
         case .isEmpty: return Value(try self.pull(Int(arguments[0].bits), 0) == nil)
         case .quantile, .median:
-            // A number comes before its sequence, or behind it.
+            // The numeric argument may come before or after the sequence.
             guard streamIndex == 0 || arguments[0].isNumber else { return nil }
             return try self.quantile(builtin, arguments, streamIndex: streamIndex)
         case .take where streamIndex == 1: return try self.take(arguments[0], of: Int(arguments[1].bits))
@@ -138,7 +142,9 @@ extension Machine where Host: ~Copyable {
         return list.finishedBuilder
     }
 
-    /// The stream stays in the first argument, and what must survive a collection in the stack behind all registers.
+    /// Aggregates the stream in the first argument.
+    ///
+    /// A value that must survive garbage collection is kept on the stack after all registers.
     private mutating func aggregate(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         let stream = Int(arguments[0].bits)
         var aggregate = Aggregate(builtin)
@@ -167,7 +173,7 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// Bytes of distinct keys that are held before the host is asked to take them.
+    /// The size of the distinct keys above which the host is asked to spill them.
     private var distinctBytesLimit: Int { Swift.min(4 << 20, self.workspace.limits.memoryBytes / 2) }
 
     @inline(never)

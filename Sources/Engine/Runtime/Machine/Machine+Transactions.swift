@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Code that is run until what it has read still holds when it is committed.
+/// Transactions, which are retried until their reads are still valid at commit.
 extension Machine where Host: ~Copyable {
     @inline(never)
     mutating func performTransaction(_ i: Instruction, _ registers: Registers) throws(Code) {
@@ -31,6 +31,6 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// What the last one took doesn't count: an endless loop may have come of what isn't so any more.
+    /// Resets the step budget for a retry, because stale data may have sent the previous attempt into an endless loop.
     private mutating func beginNextTry() { self.workspace.allStepsLeft = self.workspace.limits.steps }
 }

@@ -1,15 +1,17 @@
 package import FluentSyntax
 
-/// Runs functions of a ``CompiledProgram``: one per thread.
+/// A virtual machine that runs the functions of a ``CompiledProgram``.
 ///
-/// Values that a call returns live in the machine's arena, in the program or in the caller's memory, as do those that the
-/// caller had before: all stay where they are until the next ``beginRecord()``. What a call emits or hands to the host is
-/// the host's until it answers.
+/// Each thread needs its own.
+///
+/// A call's result is stored in the machine's arena, in the program or in the caller's memory, like the values that the
+/// caller already had. None of them moves until the next ``beginRecord()``. A value that a call emits or passes to the
+/// host is valid only until the host returns.
 @safe
 package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     typealias Code = EvaluationError.Code
 
-    /// The caller of the function that runs.
+    /// The saved state of the running function's caller.
     @unsafe
     struct Frame: BitwiseCopyable {
         let returnAddress: UnsafePointer<Instruction>
@@ -37,42 +39,49 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
     var stackCapacity: Int
     var frames: UnsafeMutablePointer<Frame>
     var frameCapacity: Int
-    /// Calls that haven't returned.
+    /// The number of active calls.
     var depth = 0
-    /// Where the registers of the running function begin in the stack, and end.
+    /// The start of the running function's registers in the stack.
+    ///
+    /// `extent` is their end.
     var base = 1
     var extent = 1
-    /// After the instruction that runs, whenever it can fail.
+    /// The address after the running instruction.
+    ///
+    /// It is kept current only for instructions that can fail.
     var next: UnsafePointer<Instruction>
     var recoveries: [Recovery] = unsafe []
     var pendingErrors: [EvaluationError] = []
-    /// What ``thrown`` was with each of them.
+    /// The value of ``thrown`` for each pending error.
     var pendingValues: [Value] = []
-    /// The value of the `throw` that fails.
+    /// The value of the `throw` that is being propagated.
     var thrown = Value.nil
     let globals: UnsafeMutablePointer<Value>
-    /// What the host may have called later, until ``beginRecord()``.
+    /// The callbacks that the host may call later, which are retained until ``beginRecord()``.
     var held: [Value] = []
-    /// How many values each stream has given since it was rewound.
+    /// The number of values that each stream has delivered since it was rewound.
     var streamPositions: [Int] = []
-    /// Bytes in use that make a collection worth it.
+    /// The arena usage in bytes above which garbage is collected.
     var collectionThreshold: Int
-    /// The same at the beginning of a record.
+    /// The collection threshold at the start of a record.
     let firstThreshold: Int
 
     package var host: Host
 
-    /// Nil unless this machine runs functions of a job that name eventually consistent data.
+    /// The evaluator for eventually consistent data, or nil unless this machine runs job functions that refer to such
+    /// data.
     let jobData: (any JobDataCalls)?
 
-    /// That of the host, or `noPairs`.
+    /// The host's cursor, or `noPairs` if it has none.
     private(set) var pairCursor: UnsafeMutablePointer<PairCursor>
-    /// A cursor that takes nothing.
+    /// A cursor that accepts no pairs.
     private let noPairs: UnsafeMutablePointer<PairCursor>
 
     static var collectionBytesMinimum: Int { 1 << 20 }
 
-    /// Room behind the registers of whatever runs, for builtins: the stack never moves while one works.
+    /// The number of spare stack slots after the running function's registers.
+    ///
+    /// They ensure that the stack never moves during a builtin.
     static var stackHeadroom: Int { 8 }
 
     package init(program: CompiledProgram, limits: MachineLimits = MachineLimits(), host: consuming Host) {
@@ -107,14 +116,14 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         unsafe self.globals.deallocate()
     }
 
-    /// Forgets all values of the record before, and gives the next one its full limits.
+    /// Frees all values of the previous record, and resets the limits for the next one.
     @inline(__always)
     package mutating func beginRecord() {
         self.workspace.arena.reset()
         self.beginCalls()
     }
 
-    /// The same for a record whose values were just made.
+    /// Resets the limits without freeing values, for a record whose values have just been created.
     @inline(__always)
     mutating func beginCalls() {
         self.workspace.allStepsLeft = self.workspace.limits.steps
@@ -122,7 +131,7 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         if !self.pendingErrors.isEmpty { self.forgetPending() }
         if !self.streamPositions.isEmpty { self.streamPositions.removeAll(keepingCapacity: true) }
         if !self.held.isEmpty { self.held.removeAll() }
-        // A collection would look for it where this record's values lie.
+        // A stale value would point into this record's memory, where the garbage collector would follow it.
         if self.thrown.bits != 0 { self.thrown = .nil }
     }
 
@@ -131,15 +140,15 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         self.pendingValues.removeAll()
     }
 
-    /// Makes lambdas that run long look at `isCancelled` now and then, and fail when it says so.
+    /// Makes long-running lambdas poll `isCancelled` periodically, and fail when it returns true.
     package mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) {
         self.workspace.isCancelled = isCancelled
     }
 
-    /// Gives the next form its full steps, and keeps all values: for the top level of a program.
+    /// Resets the step budget for the next top-level form of a program, and keeps all values.
     package mutating func beginForm() {
         self.workspace.allStepsLeft = self.workspace.limits.steps
-        // Where not even what is alive has room, the form fails as soon as it needs any.
+        // If even the live values do not fit, the form fails as soon as it allocates.
         try? self.collectBetweenForms()
     }
 
@@ -194,7 +203,7 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
         }
         let extent = unsafe 1 &+ entry.registerCount
         if extent &+ Self.stackHeadroom > self.stackCapacity { self.growStack(to: extent &+ Self.stackHeadroom) }
-        // What earlier calls left in registers may point at memory that is gone.
+        // Values that earlier calls left in registers may point to freed memory.
         for index in (1 &+ argumentCount)..<Swift.max(extent, 1 &+ argumentCount) { unsafe self.stack[index] = .nil }
         self.base = 1
         self.extent = extent
@@ -212,16 +221,20 @@ package struct Machine<Host: MachineHost & ~Copyable>: ~Copyable {
 
     // MARK: Globals
 
-    /// What a global slot holds before its `define` has run: no value of the language has this tag.
+    /// The content of a global slot before its `define` has run.
+    ///
+    /// No value of the language has this tag.
     static var unsetGlobal: Value { Value(bits: 0, meta: 0xFF) }
 
-    /// Sets a global that the program refers to; one that it doesn't is ignored.
+    /// Sets a global.
+    ///
+    /// The call is ignored if the program does not refer to that global.
     package mutating func setGlobal(_ name: String, to value: Value) {
         guard let slot = self.program.globalSlots[name] else { return }
         unsafe self.globals[slot] = value
     }
 
-    /// The value of a global, or nil before its `define` has run.
+    /// Returns the value of a global, or nil if its `define` has not run yet.
     package func global(_ name: String) -> Value? {
         guard let slot = self.program.globalSlots[name] else { return nil }
         let value = unsafe self.globals[slot]

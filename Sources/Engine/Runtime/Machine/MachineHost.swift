@@ -1,43 +1,48 @@
 package import FluentSyntax
 
-/// What a machine asks of whoever runs it: the only way from a lambda to the world.
+/// The interface between a machine and the code that runs it, and a lambda's only access to the outside world.
 ///
-/// A machine is generic over its host, so that `emit` in a job's lambda compiles to a direct call. Values passed in live
-/// until the call returns; the host copies what it keeps.
+/// A machine is generic over its host, so that `emit` in a job's lambda compiles to a direct call. Values passed to the
+/// host are valid only until the call returns, so the host must copy anything that it retains.
 package protocol MachineHost: ~Copyable {
-    /// Where the machine may add pairs of short text and scalars by itself; nil where ``emit(key:value:)`` takes all.
+    /// A cursor through which the machine may append pairs of short text and scalars directly, or nil if
+    /// ``emit(key:value:)`` receives all pairs.
     ///
-    /// Asked once, and valid as long as the host lives.
+    /// It is read once, and must remain valid for the lifetime of the host.
     var pairCursor: PairCursorReference? { get }
 
-    /// Whether the host's last failure only stops the machine: ``Machine/runToEnd()`` then performs that instruction again.
+    /// Returns whether the host's last failure only suspends the machine.
+    ///
+    /// If so, ``Machine/runToEnd()`` later repeats that instruction.
     mutating func isSuspending(after code: EvaluationError.Code) -> Bool
 
-    /// Takes one emitted pair.
+    /// Receives one emitted pair.
     mutating func emit(key: Value, value: Value) throws(EvaluationError)
 
-    /// The next value of a stream that the host handed out as a `.stream` value, or nil at its end. Text and elements
-    /// are built in `arena`.
+    /// Returns the next value of a stream that the host supplied as a `.stream` value, or nil at its end.
+    ///
+    /// Text and elements are built in `arena`.
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value?
 
-    /// Goes back to a stream's first value: a lambda may traverse `values` more than once.
+    /// Returns to a stream's first value, because a lambda may traverse `values` more than once.
     mutating func rewind(_ stream: Int) throws(EvaluationError)
 
-    /// Takes distinct keys of a stream that shall not be held in memory any longer; `isFirst` begins a new count.
+    /// Spills distinct keys of a stream to free memory, or returns false if the host cannot store them.
     ///
-    /// - Returns: False where the host has no place for them.
+    /// `isFirst` starts a new count.
     mutating func spill(distinct keys: borrowing EncodedKeySet, isFirst: Bool) throws(EvaluationError) -> Bool
 
-    /// How many different keys ``spill(distinct:isFirst:)`` took since the count began.
+    /// Returns the number of distinct keys that ``spill(distinct:isFirst:)`` has received since the count started.
     mutating func countSpilledKeys() throws(EvaluationError) -> Int64
 
-    /// Takes elements of a list that shall not be held in memory any longer, behind those before; `stream` is what it answered
-    /// for these, nil for the first. After a ``rewind(_:)`` the stream gives all of them.
+    /// Spills elements of a list to free memory, appending them to `stream`, or to a new stream if that is nil.
     ///
-    /// - Returns: The number of the stream, above 0; nil, and none is taken, where it has no place for them.
+    /// After ``rewind(_:)``, the stream delivers all of them. Returns the stream's number, which is above 0. Returns
+    /// nil and takes nothing if the host cannot store them.
     mutating func keep(_ elements: Elements, in stream: Int?) throws(EvaluationError) -> Int?
 
-    /// Performs a builtin that touches the world: `println`, logs, `alert`, `now`, `uuid`, `param` and those of jobs.
+    /// Performs a builtin that interacts with the outside world: `println`, logging, `alert`, `now`, `uuid`, `param`
+    /// and the job builtins.
     mutating func perform(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,
@@ -45,32 +50,36 @@ package protocol MachineHost: ~Copyable {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value
 
-    /// The result of `get` on a handle, if the host has it at once; nil leaves the call to ``perform(_:_:at:in:)``.
+    /// Returns the result of `get` on a handle if it is available immediately.
+    ///
+    /// Nil leaves the call to ``perform(_:_:at:in:)``.
     mutating func localValue(of key: Value, in handle: Value, arena: inout Arena) -> Value?
 
-    /// Makes a `.handle` for a source or sink that an expression describes.
+    /// Creates a `.handle` for the source or sink that an expression describes.
     mutating func makeConnector(
         _ call: ConnectorEvaluation,
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value
 
-    /// What travels to workers when a lambda captured this handle; nil where it can't.
+    /// Returns the constant that is sent to workers if a lambda captured this handle, or nil if the handle cannot be
+    /// sent.
     func constant(ofHandle handle: Int) -> Constant?
 
-    /// What is done with exact data from here on counts as a whole, or not at all.
+    /// Starts a transaction, which makes the following operations on the store atomic.
     ///
-    /// `limit`: Milliseconds or a span for which it may be tried, or a distributed map, or nil.
+    /// `limit` is the time for which it may be retried, in milliseconds or as a duration. It may also be a distributed
+    /// map or nil.
     mutating func beginTransaction(_ limit: Value, for builtin: Builtin, at range: SourceRange) throws(EvaluationError)
 
-    /// Has the host commit.
+    /// Commits the transaction.
     ///
-    /// - Returns: Whether all of it counts; otherwise the host expects the next try.
+    /// Returns true if it committed, or false if the host expects a retry.
     mutating func endTransaction(at range: SourceRange) throws(EvaluationError) -> Bool
 
-    /// The same where an error came first, which counts only if what was read before it still holds.
+    /// Ends a transaction that raised an error, and returns whether the host expects a retry.
     ///
-    /// - Returns: Whether the host expects the next try.
+    /// The error is final only if the reads that preceded it are still valid.
     mutating func failTransaction(_ error: EvaluationError) throws(EvaluationError) -> Bool
 }
 
@@ -78,7 +87,7 @@ package protocol MachineHost: ~Copyable {
 package struct ConnectorEvaluation {
     package let name: String
     package let optionNames: [String]
-    /// The arguments, then one value for each option.
+    /// The arguments, followed by one value for each option.
     package let values: Elements
 
     package var arguments: [Value] {
@@ -108,7 +117,7 @@ extension MachineHost where Self: ~Copyable {
 
     package mutating func isSuspending(after code: EvaluationError.Code) -> Bool { false }
 
-    // Most hosts hand out no streams.
+    // Most hosts supply no streams.
     package mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value? { nil }
 
     package mutating func rewind(_ stream: Int) throws(EvaluationError) {}
@@ -122,7 +131,7 @@ extension MachineHost where Self: ~Copyable {
 
     package mutating func keep(_ elements: Elements, in stream: Int?) throws(EvaluationError) -> Int? { nil }
 
-    /// Refuses: what touches the world is for the program, not for its jobs' functions.
+    /// Rejects the call, because builtins that interact with the outside world are not available in a job's functions.
     package mutating func perform(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,
@@ -156,7 +165,7 @@ extension MachineHost where Self: ~Copyable {
 }
 
 extension EvaluationError {
-    /// Of a builtin that is for the program, in a function of a job.
+    /// Returns the error for a builtin that is not available in a job's function.
     static func refusing(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,
@@ -165,7 +174,7 @@ extension EvaluationError {
         guard builtin == .param, let name = unsafe arguments.first, name.isText else {
             return EvaluationError(.host(message: "\(builtin.name) can't be used inside a job's function"), at: range)
         }
-        // The planner puts in those whose names and defaults are constants.
+        // The planner substitutes the parameters whose names and defaults are constants.
         guard arguments.count == 1 else {
             let message = "the default of param must be a constant inside a job's function; define it at the top level"
             return EvaluationError(.host(message: message), at: range)

@@ -1,23 +1,27 @@
-/// What one record may cost before it is stopped.
+/// The resources that one record may use before its evaluation is stopped.
 package struct MachineLimits: Hashable, Sendable {
-    /// Loop rounds, calls, and elements that builtins touch.
+    /// The maximum number of steps, which are loop iterations, calls, and elements that builtins process.
     package var steps: Int
-    /// Bytes of values that are alive at once, and some garbage.
+    /// The maximum size in bytes of the live values, plus some garbage.
     package var memoryBytes: Int
     package var callDepth: Int
-    /// The only ones that functions can name: what is outside of the machine is the same for all of a job.
+    /// The only time zones that functions can use.
+    ///
+    /// They are fixed so that all parts of a job see the same definitions.
     package var timeZones = TimeZones()
 
-    /// Nil except for the functions of a job.
+    /// The access to distributed data, which is nil except for the functions of a job.
     package var jobData: JobDataAccess?
 
-    /// Receives warnings about the data; nil except for the functions of a job.
+    /// The receiver of warnings about the data, which is nil except for the functions of a job.
     package var warnings: DataWarnings?
 
-    /// For tests: garbage is collected wherever it may be, and what was left behind is overwritten.
+    /// Whether garbage is collected at every opportunity and freed memory is overwritten.
+    ///
+    /// Tests use this.
     package var isStressed = false
 
-    /// Of the globals that actors get only because a message might name a function that uses them.
+    /// The maximum size of the globals that actors receive only because a message might name a function that uses them.
     static let namedFunctionBytes = 256 << 10
 
     package init(steps: Int = 100_000_000, memoryBytes: Int = 256 << 20, callDepth: Int = 10_000) {

@@ -1,10 +1,12 @@
-/// Where the next pair of a ``PairBuffer`` belongs: so that a machine can add the commonest pairs without a call.
+/// The write position in a ``PairBuffer``, which lets a machine append the most common pairs without a call.
 ///
-/// It lives as long as the buffer, at one address.
+/// It has a fixed address and the same lifetime as the buffer.
 @safe
 struct PairCursor {
     var count = 0
-    /// So many pairs may be in the buffer after a direct append; 0 sends all to ``PairBuffer/append(key:value:)``.
+    /// The maximum number of pairs in the buffer after a direct append.
+    ///
+    /// If it is 0, all pairs go to ``PairBuffer/append(key:value:)``.
     var limit = 0
     var keys: UnsafeMutablePointer<KeyWords>
     var values: UnsafeMutablePointer<Value>
@@ -16,13 +18,13 @@ struct PairCursor {
 }
 
 extension UnsafeMutablePointer<PairCursor> {
-    /// Adds a pair of short text and a scalar.
+    /// Appends a pair of short text and a scalar.
     ///
-    /// - Returns: False, and nothing is added, where the pair is another or the buffer wants to be asked.
+    /// Returns false and appends nothing for any other pair, or if the limit is reached.
     @inline(__always)
     func append(key: Value, value: Value) -> Bool {
         let count = unsafe self.pointee.count
-        // An empty text may have no address.
+        // An empty string may have no address.
         let isShortText = key.has(.string) && UInt(bitPattern: key.count &- 1) < UInt(KeyWords.inlineLimit)
         guard isShortText, value.isScalar, KeyWords.canRead(key.bits), unsafe count < self.pointee.limit else {
             return false

@@ -1,15 +1,17 @@
 internal import FluentSyntax
 
-/// Conditions, `match` and `try`.
+/// The compilation of conditions, `match` and `try`.
 extension ProgramCompiler {
-    /// Where the value of a `match` goes.
+    /// The destination for the value of a `match`.
     enum MatchTarget {
         case register(Int)
         case effect
         case tail
     }
 
-    /// Compiles a condition; the jumps taken unless (or where) it holds, which the caller lands.
+    /// Compiles a condition, and returns the jumps that the caller must patch.
+    ///
+    /// They are taken if the condition is false when `unless` is set, and if it is true otherwise.
     mutating func compileBranch(
         _ condition: Expression,
         unless: Bool,
@@ -82,7 +84,7 @@ extension ProgramCompiler {
         builder.land(ends)
     }
 
-    /// Compiles a test of a register; the jumps taken where it fails.
+    /// Compiles a pattern test of a register, and returns the jumps that are taken if it fails.
     private mutating func compilePattern(
         _ pattern: Pattern,
         of value: Int,
@@ -154,7 +156,7 @@ extension ProgramCompiler {
     ) throws(CompilationError) {
         let pending = builder.allocate()
         let guarded = cleanup.map { _ in builder.emit(Instruction(.pushCleanup, a: pending), range) }
-        // The body's value isn't put in place before all of it has succeeded.
+        // Use a temporary register, so that the destination is written only after the whole body has succeeded.
         let result = builder.allocate()
         if let handler {
             let thrown = builder.allocate()

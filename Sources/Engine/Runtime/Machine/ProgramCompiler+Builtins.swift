@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Calls of builtins.
+/// The compilation of calls to builtins.
 extension ProgramCompiler {
     static func variesByCall(_ builtin: Builtin) -> Bool { builtin == .now || builtin == .uuid }
 
@@ -73,7 +73,9 @@ extension ProgramCompiler {
         )
     }
 
-    /// Two operands have instructions of their own; false where it isn't that.
+    /// Compiles arithmetic that has a dedicated instruction.
+    ///
+    /// Returns false for any other call.
     private mutating func compileArithmetic(
         _ builtin: Builtin,
         _ arguments: [Expression],
@@ -103,7 +105,7 @@ extension ProgramCompiler {
         return true
     }
 
-    /// The small constant that is added.
+    /// Returns the constant that is added, if it is small enough for an immediate operand.
     private static func immediate(_ builtin: Builtin, _ arguments: [Expression]) -> Int? {
         let isStep = builtin == .increment || builtin == .decrement
         let isNegative = builtin == .subtract || builtin == .decrement
@@ -150,7 +152,7 @@ extension ProgramCompiler {
         let sequence = arguments[arguments.count - 1]
         var source = sequence
         if case .value = callee {
-            // Arguments are evaluated before the types of any are checked.
+            // All arguments are evaluated before any of their types is checked.
             source = try self.evaluated(sequence, in: &builder)
         }
         self.check(callee, for: call.builtin, in: &builder, at: range)
@@ -187,7 +189,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// `map`, `filter`, `flat-map`.
+    /// Compiles `map`, `filter` or `flat-map`.
     private mutating func compileCollecting(
         _ call: HigherOrderCall,
         _ callee: Callee,
@@ -222,7 +224,9 @@ extension ProgramCompiler {
         if let destination = call.destination { builder.move(list, to: destination, range) }
     }
 
-    /// `any?`, `all?`: the loop ends with the first element that decides.
+    /// Compiles `any?` or `all?`.
+    ///
+    /// The loop ends at the first element that decides the result.
     private mutating func compileTest(
         _ call: HigherOrderCall,
         _ callee: Callee,
@@ -288,7 +292,7 @@ extension ProgramCompiler {
         if let destination { builder.move(result, to: destination, range) }
     }
 
-    /// An expression whose value is in a register already.
+    /// Evaluates an expression into a register, and returns an expression that refers to that register.
     private mutating func evaluated(
         _ expression: Expression,
         in builder: inout FunctionBuilder
@@ -301,7 +305,7 @@ extension ProgramCompiler {
         return Expression(.variable(variable), range: expression.range)
     }
 
-    /// `(update m k f extra…)`: look up, call, store.
+    /// Compiles `(update m k f extra…)` as a lookup, a call and a store.
     private mutating func compileUpdate(
         _ arguments: [Expression],
         to destination: Int?,
@@ -327,14 +331,14 @@ extension ProgramCompiler {
         builder.emit(Instruction(.builtin, extra: 3, a: register, b: entry, c: raw), range)
     }
 
-    /// Functions that stand for the builtins that call functions, where these are values themselves.
+    /// Adds the stub functions that run when a higher-order builtin is used as a value.
     mutating func addStubs() {
         let scope = self.makeScope([:])
         for builtin in Builtin.allCases where builtin.callsFunctions {
             switch builtin {
             case .update: self.addStub(builtin, as: builtin, parameterCount: 4, scope: scope, Self.updateBody)
             case .reduce:
-                // Three arguments of `reduce` are a `fold`.
+                // `reduce` with three arguments is a `fold`.
                 self.addStub(builtin, as: .reduce, parameterCount: 2, scope: scope)
                 self.addStub(builtin, as: .fold, parameterCount: 3, scope: scope)
             case .fold: break
@@ -364,7 +368,8 @@ extension ProgramCompiler {
         self.parts.stubs[name] = FunctionIndex(rawValue: self.declare(lambda, captured: [], scope: scope))
     }
 
-    /// `update` of a map, a key, a function and the list of its other arguments.
+    /// Returns the body of the `update` stub, which takes a map, a key, a function and a list of that function's other
+    /// arguments.
     private static func updateBody(_ arguments: [Expression]) -> Expression {
         let range = FunctionBuilder.nowhere
         let old = Variable(id: -10, name: "old")
@@ -378,7 +383,7 @@ extension ProgramCompiler {
 }
 
 extension Builtin {
-    /// Whether machines run it as code that calls a function, not as a function of their own.
+    /// Whether the builtin is higher-order, and so runs as bytecode that calls a function rather than as native code.
     var callsFunctions: Bool {
         switch self {
         case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .reduce, .fold, .update, .apply: true

@@ -1,11 +1,11 @@
 internal import FluentSyntax
 
-/// Lambdas, calls and builtins.
+/// The compilation of lambdas and calls.
 extension ProgramCompiler {
-    /// Arguments of one call or elements of one literal that are passed in registers.
+    /// The maximum number of arguments of a call, or elements of a literal, that are passed in registers.
     static let registersPerCallLimit = 250
 
-    /// Evaluates expressions into registers in a row; the first of them.
+    /// Evaluates expressions into consecutive registers, and returns the first register.
     mutating func compileArguments(
         _ arguments: [Expression],
         in builder: inout FunctionBuilder
@@ -17,7 +17,7 @@ extension ProgramCompiler {
         return first
     }
 
-    /// The constants of a lambda's captured variables, if all are constant.
+    /// Returns the constant numbers of a lambda's captured variables, if all of them are constant.
     func constantCaptures(of lambda: Lambda, in builder: FunctionBuilder) -> [Int]? {
         var result: [Int] = []
         for variable in lambda.captured {
@@ -27,7 +27,7 @@ extension ProgramCompiler {
         return result
     }
 
-    /// A closure that needs no object of its own.
+    /// Adds a constant for a closure that needs no object at run time, and returns its number.
     mutating func constantLambda(
         _ lambda: Lambda,
         captured: [Int],
@@ -56,7 +56,9 @@ extension ProgramCompiler {
         try self.makeClosure(lambda, selfVariable: nil, to: register, in: &builder)
     }
 
-    /// Emits a closure object; captured variables that aren't bound yet are filled in later.
+    /// Emits a closure object.
+    ///
+    /// Captured variables that are not bound yet are patched later.
     private mutating func makeClosure(
         _ lambda: Lambda,
         selfVariable: Int?,
@@ -134,12 +136,12 @@ extension ProgramCompiler {
         }
     }
 
-    /// Functions that capture constants and each other only are constants themselves.
+    /// Binds functions as constants, which is possible if they capture only constants and each other.
     private mutating func bindConstants(
         _ bindings: [FunctionBinding],
         in builder: inout FunctionBuilder
     ) throws(CompilationError) {
-        // The closures' numbers must be known before the first is declared: each takes the next one.
+        // The closures' numbers are needed before the first is declared, so assign them consecutively.
         var number = self.parts.functions.count
         for binding in bindings {
             let index = self.addConstant(try self.makeClosureValue(number), source: nil)
@@ -160,7 +162,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Whether a call in tail position is the running function calling itself.
+    /// Returns whether a call in tail position is a call of the current function to itself.
     func callsItself(_ function: Expression, _ argumentCount: Int, in builder: FunctionBuilder) -> Bool {
         guard argumentCount == builder.parameterCount else { return false }
         switch function.kind {
@@ -200,7 +202,7 @@ extension ProgramCompiler {
         if let number = try self.knownFunction(function, in: builder) {
             let known = self.parts.functions[number]
             if known.parameterCount == arguments.count, number <= UInt16.max {
-                // A callee's registers begin behind the one that would hold its closure.
+                // A callee's registers start after the register that would hold its closure.
                 _ = builder.allocate()
                 let first = try self.compileArguments(arguments, in: &builder)
                 builder.emit(Instruction(.call, a: register, b: first, c: number), range)
@@ -213,7 +215,7 @@ extension ProgramCompiler {
         builder.emit(Instruction(.callValue, extra: UInt8(arguments.count), a: register, b: callee), range)
     }
 
-    /// The compiled function of an expression that is a constant closure.
+    /// Returns the number of the compiled function if a location holds a constant closure.
     func constantFunction(_ location: FunctionBuilder.Location?) -> Int? {
         guard case .constant(let index) = location else { return nil }
         return self.constantFunctions[index]
@@ -234,7 +236,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// More arguments than a call passes in registers: they are passed as a list.
+    /// Compiles a call with too many arguments for registers, by passing them as a list.
     private mutating func compileLongCall(
         _ function: Expression,
         _ arguments: [Expression],
@@ -252,7 +254,8 @@ extension ProgramCompiler {
     }
 }
 
-/// Which operation an instruction reports in an error: a builtin's number, or one of these.
+/// The code for the operation that an instruction names in an error, which is a builtin's number or one of these
+/// constants.
 enum OperationCode {
     static let call: UInt8 = 254
     static let `for`: UInt8 = 255
@@ -267,6 +270,8 @@ enum OperationCode {
 }
 
 extension Builtin {
-    /// Small enough for an instruction: there are fewer than 250 builtins.
+    /// The builtin's number as an operand.
+    ///
+    /// It fits in a byte because there are fewer than 250 builtins.
     var code: UInt8 { UInt8(self.rawValue) }
 }

@@ -3,7 +3,7 @@ package import FluentSyntax
 internal import JobPlan
 internal import RegularExpressions
 
-/// Constants of a program, in its permanent memory.
+/// The constants of a program, which are stored in its permanent memory.
 extension ProgramCompiler {
     static let memoryExhausted = CompilationError(
         "constants-too-large",
@@ -12,7 +12,7 @@ extension ProgramCompiler {
         at: FunctionBuilder.nowhere
     )
 
-    /// The number of a constant.
+    /// Returns the number of a constant, adding the constant if necessary.
     mutating func constant(_ constant: Constant, scope: Int, at range: SourceRange) throws(CompilationError) -> Int {
         if let known = self.constantIndexes[constant] { return known }
         if case .builtin(let builtin) = constant, Self.variesByCall(builtin) { self.parts.isRepeatable = false }
@@ -37,7 +37,9 @@ extension ProgramCompiler {
         return self.parts.constants.count - 1
     }
 
-    /// Zero and minus zero are equal, closures of different scopes may be: they can't share a number.
+    /// Returns whether equal constants may share a number.
+    ///
+    /// Zero and minus zero compare equal but differ, as may closures of different scopes.
     private static func isShareable(_ constant: Constant) -> Bool {
         switch constant {
         case .nil, .boolean, .integer, .longInteger, .string, .symbol, .keyword, .regex, .builtin: true
@@ -63,7 +65,7 @@ extension ProgramCompiler {
         return self.declare(closure.lambda, captured: captured, scope: inner, selfGlobal: selfGlobal)
     }
 
-    /// A closure object without captured values.
+    /// Creates a closure object without captured values.
     mutating func makeClosureValue(_ function: Int, named name: String? = nil) throws(CompilationError) -> Value {
         let text = try name.map { name throws(CompilationError) in try self.makeText(.string, Array(name.utf8)) }
         let made = self.parts.memory.withArena {
@@ -73,7 +75,7 @@ extension ProgramCompiler {
         return made
     }
 
-    /// The number of the constant that a global stands for, or nil where no `define` is known.
+    /// Returns the number of a global's constant, or nil if no `define` for it is known.
     mutating func global(_ name: String, scope: Int, at range: SourceRange) throws(CompilationError) -> Int? {
         var current: Int? = scope
         while let index = current {
@@ -107,12 +109,16 @@ extension ProgramCompiler {
         return index
     }
 
-    /// What a function is defined as that captures nothing: it keeps that name inside other values, and under other names.
+    /// Returns the name under which a function without captures was defined.
+    ///
+    /// It keeps that name inside other values and under aliases.
     private func name(of closure: Closure) -> String? {
         closure.captured.isEmpty ? self.functionNames[closure.lambda.range] : nil
     }
 
-    /// Adds functions that are found by their names, with the globals that they use; before all others.
+    /// Adds functions that are looked up by name, with the globals that they use.
+    ///
+    /// Call this before adding any other function.
     package mutating func add(named globals: [String: Constant]) throws(CompilationError) {
         let names = globals.keys.sorted()
         for name in names {
@@ -174,7 +180,9 @@ extension ProgramCompiler {
         }
     }
 
-    /// The number of a table, the same for equal ones.
+    /// Returns the number of a table.
+    ///
+    /// Equal tables share a number.
     private mutating func table(_ call: ConnectorCall) -> Int {
         if let known = self.parts.tables.firstIndex(of: call) { return known }
         self.parts.tables.append(call)
@@ -228,7 +236,7 @@ extension ProgramCompiler {
     private func normalised(key: Value) -> Value {
         self.parts.memory.withArena { arena in
             var walk = ValueWalk()
-            // A key that can't be normalised is refused where it is used.
+            // A key that cannot be normalised is rejected when it is used.
             return (try? key.normalisedKey(in: &arena, walk: &walk)) ?? key
         }
     }

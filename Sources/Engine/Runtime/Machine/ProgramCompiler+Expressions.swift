@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Expressions whose order of evaluation is the order of their instructions.
+/// The compilation of expressions, whose instructions are emitted in evaluation order.
 extension ProgramCompiler {
-    /// Compiles an expression as the last of a function: its value is returned.
+    /// Compiles an expression in tail position, so that its value is returned.
     mutating func compileTail(_ expression: Expression, in builder: inout FunctionBuilder) throws(CompilationError) {
         switch expression.kind {
         case .let(let bindings, let body):
@@ -42,7 +42,7 @@ extension ProgramCompiler {
         builder.emit(Instruction(.returnValue, a: register), expression.range)
     }
 
-    /// Compiles an expression into a register, or for its effects only.
+    /// Compiles an expression into a register, or only for its effects if `destination` is nil.
     mutating func compile(
         _ expression: Expression,
         to destination: Int?,
@@ -102,7 +102,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Expressions with functions of their own.
+    /// Compiles the kinds of expression that have dedicated methods.
     private mutating func compileForm(
         _ expression: Expression,
         to destination: Int?,
@@ -141,7 +141,9 @@ extension ProgramCompiler {
         }
     }
 
-    /// The register of an expression's value: that of the variable itself where it is one.
+    /// Returns a register that holds an expression's value.
+    ///
+    /// For a variable, it is the variable's own register.
     mutating func operand(
         _ expression: Expression,
         in builder: inout FunctionBuilder
@@ -222,7 +224,7 @@ extension ProgramCompiler {
         builder.land(end)
     }
 
-    /// `and`, `or`: the deciding value.
+    /// Compiles `and` or `or`, whose result is the value that decides it.
     private mutating func compileChain(
         _ expressions: [Expression],
         stopsOn opcode: Opcode,

@@ -1,10 +1,10 @@
 internal import FluentSyntax
 
-/// Loops: `for`, and the builtins that call a function for each element.
+/// The compilation of loops: `for`, and the builtins that call a function for each element.
 extension ProgramCompiler {
     /// A function that a loop calls.
     enum Callee {
-        /// Its body becomes part of the loop.
+        /// A lambda whose body is inlined into the loop.
         case inline(Lambda)
         case builtin(Builtin)
         case known(Int)
@@ -32,7 +32,7 @@ extension ProgramCompiler {
         builder.move(list, to: destination, range)
     }
 
-    /// Appends the body's values to the list under construction, if there is one.
+    /// Compiles a `for` loop that appends the body's values to the list builder, if there is one.
     private mutating func compileFor(
         _ variable: Variable,
         _ sequence: Expression,
@@ -62,7 +62,9 @@ extension ProgramCompiler {
         }
     }
 
-    /// Compiles a loop; `body` is given the register of the element.
+    /// Compiles a loop.
+    ///
+    /// `body` receives the register of the element.
     mutating func compileLoop(
         over sequence: Expression,
         operation: UInt8,
@@ -98,7 +100,7 @@ extension ProgramCompiler {
         builder.land(exit)
     }
 
-    /// Emits the beginning of an iteration; what takes its next element.
+    /// Emits the start of an iteration, and returns the opcode that fetches its next element.
     private mutating func compileSource(
         _ sequence: Expression,
         _ operation: UInt8,
@@ -126,7 +128,7 @@ extension ProgramCompiler {
         return .iterateNext
     }
 
-    /// A function argument of a builtin, evaluated where it must be.
+    /// Resolves the function argument of a builtin, evaluating it only if necessary.
     mutating func compileCallee(
         _ function: Expression,
         argumentCount: Int,
@@ -164,13 +166,13 @@ extension ProgramCompiler {
         }
     }
 
-    /// Checks a function argument that is only known when running.
+    /// Emits a type check for a function argument that is known only at run time.
     func check(_ callee: Callee, for builtin: Builtin, in builder: inout FunctionBuilder, at range: SourceRange) {
         guard case .value(let register) = callee else { return }
         builder.emit(Instruction(.checkFunction, extra: builtin.code, a: register), range)
     }
 
-    /// Calls a function with the values of these registers.
+    /// Compiles a call of a function with the values of these registers.
     mutating func compileCall(
         of callee: Callee,
         with arguments: [Int],

@@ -1,21 +1,27 @@
 package import FluentSyntax
 
-/// One form of a program, ready to be evaluated in order.
+/// A top-level form of a program.
+///
+/// The forms are evaluated in order.
 package enum TopLevelForm: Sendable {
-    /// A function without parameters: evaluates the form; a `define` stores its value in the machine's globals.
+    /// A function without parameters that evaluates the form.
+    ///
+    /// A `define` stores its value in the machine's globals.
     case expression(FunctionIndex, isDefinition: Bool, SourceRange)
-    /// A job: each option's value is that of a function without parameters.
+    /// A job, with a function without parameters that computes the value of each option.
     case job(JobForm, options: [JobOption], SourceRange)
 
     package struct JobOption: Sendable {
-        /// Without the colon.
+        /// The option's name, without the colon.
         package let name: String
         package let value: FunctionIndex
     }
 }
 
 extension ProgramCompiler {
-    /// Adds the forms of a program: its globals are slots of the machine that evaluates them.
+    /// Adds the forms of a program.
+    ///
+    /// Its globals become slots of the machine that evaluates them.
     package mutating func add(_ program: Program) throws(CompilationError) -> [TopLevelForm] {
         let scope = self.makeScope(nil)
         try self.compilePending()
@@ -25,7 +31,7 @@ extension ProgramCompiler {
                 forms.append(.expression(try self.add(form, scope: scope), isDefinition: form.isDefinition, form.range))
                 continue
             }
-            // The job's own name is a global that whoever submits jobs sets.
+            // The job's name is a global, which is set by the code that submits jobs.
             _ = self.slot(of: job.name)
             var options: [TopLevelForm.JobOption] = []
             for option in job.options {

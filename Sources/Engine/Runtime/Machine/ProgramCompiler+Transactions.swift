@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Builtins whose functions run until what they have read still holds when it is committed.
+/// The compilation of builtins whose functions are retried until their reads are still valid at commit.
 extension ProgramCompiler {
-    /// `distributed-transaction` with what limits it, and a function.
+    /// Compiles `distributed-transaction`, which takes a limit and a function.
     mutating func compileTransaction(
         _ arguments: [Expression],
         to destination: Int?,
@@ -18,7 +18,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// `(update! m k f extra…)`: look up, call, store.
+    /// Compiles `(update! m k f extra…)` as a lookup, a call and a store.
     mutating func compileEntryUpdate(
         _ arguments: [Expression],
         to destination: Int?,
@@ -41,7 +41,7 @@ extension ProgramCompiler {
             let lookUp = Instruction(.builtin, extra: 2, a: registers[0], b: entry, c: Int(Builtin.get.rawValue))
             builder.emit(lookUp, range)
             try compiler.compileCall(of: callee, with: registers, to: entry + 2, in: &builder, at: range)
-            // To hosts this builtin is the last of the three steps.
+            // For the host, this builtin is only the final store.
             let store = Instruction(.builtin, extra: 3, a: result, b: entry, c: Int(Builtin.updateEntry.rawValue))
             builder.emit(store, range)
             builder.move(entry + 2, to: result, range)

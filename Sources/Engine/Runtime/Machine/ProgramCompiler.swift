@@ -1,23 +1,24 @@
 package import FluentSyntax
 internal import RegularExpressions
 
-/// Turns lambdas and programs into a ``CompiledProgram``.
+/// A compiler that turns lambdas and programs into a ``CompiledProgram``.
 ///
-/// Add all functions that one machine is to run, then ``finish()``.
+/// Add all functions that one machine will run, and then call ``finish()``.
 package struct ProgramCompiler {
-    /// Where global names are found.
+    /// A scope in which global names are resolved.
     struct Scope {
-        /// Nil: in slots of the machine, as at the top level of a program.
+        /// The values of the globals, or nil if they are in the machine's slots, as at the top level of a program.
         let constants: [String: Constant]?
         let parent: Int?
         var compiled: [String: Int] = [:]
     }
 
-    /// A function whose body is still to be compiled.
+    /// A function whose body has not been compiled yet.
     struct Pending {
         let function: Int
         let lambda: Lambda
-        /// For each of `lambda.captured`: a constant, or nil where the closure object holds it.
+        /// For each element of `lambda.captured`, the number of a constant, or nil if the closure object holds the
+        /// value.
         let captured: [Int?]
         let scope: Int
         let selfVariable: Int?
@@ -27,20 +28,20 @@ package struct ProgramCompiler {
     var parts = ProgramParts(memory: PermanentMemory())
     var scopes: [Scope] = []
     var pending: [Pending] = []
-    /// What each constant was made of, where that is known.
+    /// The source of each constant, if it is known.
     var constantSources: [Constant?] = []
     var constantIndexes: [Constant: Int] = [:]
-    /// The function that a constant closure calls.
+    /// The function number of each constant closure.
     var constantFunctions: [Int: Int] = [:]
     var globalSlots: [String: Int] = [:]
-    /// What `define` calls the lambda at a place.
+    /// The name that `define` gives to the lambda at each source range.
     var functionNames: [SourceRange: String] = [:]
 
     package init() {
         self.addStubs()
     }
 
-    /// Adds a lambda with what it captured.
+    /// Adds a lambda and its captured values.
     package mutating func add(_ closure: Closure) throws(CompilationError) -> FunctionIndex {
         let index = try self.constant(
             .function(closure),
@@ -54,7 +55,7 @@ package struct ProgramCompiler {
         return FunctionIndex(rawValue: function)
     }
 
-    /// Adds a lambda, or a function around a builtin that takes so many arguments.
+    /// Adds a lambda, or a wrapper that calls a builtin with `argumentCount` arguments.
     package mutating func add(
         function: Constant,
         argumentCount: Int,
@@ -84,7 +85,7 @@ package struct ProgramCompiler {
         }
     }
 
-    /// The immutable program.
+    /// Returns the finished, immutable program.
     package consuming func finish() -> CompiledProgram {
         precondition(self.pending.isEmpty, "every added function is compiled before the program is finished")
         self.parts.globalNames = self.globalSlots.sorted { $0.value < $1.value }.map(\.key)
@@ -96,7 +97,7 @@ package struct ProgramCompiler {
         return self.scopes.count - 1
     }
 
-    /// Reserves the number of a function whose body comes later.
+    /// Reserves a number for a function whose body is compiled later.
     mutating func declare(
         _ lambda: Lambda,
         captured: [Int?],
@@ -156,7 +157,7 @@ package struct ProgramCompiler {
         }
     }
 
-    /// Gives a declared function its code.
+    /// Installs the code of a declared function.
     mutating func install(_ builder: FunctionBuilder, as number: Int, lambda: Lambda?) throws(CompilationError) {
         let isTooLarge =
             builder.registerCount > FunctionBuilder.registerLimit

@@ -1,15 +1,16 @@
 internal import FluentSyntax
 
-/// Finds the number of a rank among numbers that are told again and again: exactly, in the same memory however many they are.
+/// An exact search for the number of a given rank, which makes several passes over the input and uses constant memory.
 ///
-/// Each pass tells all of them in the same order. Few of them are kept and sorted. Of many the first pass only counts how
-/// they begin, and those behind it look closer at the ones that begin as the number sought. The last pass finds it, so that
-/// of equal numbers the one is answered that a stable sort would have at the rank.
+/// Each pass must supply all numbers in the same order. A small input is kept and sorted. For a large input, the first
+/// pass builds a histogram of the leading bits, and later passes examine only the numbers with the same prefix as the
+/// target. The last pass locates the target, so that among equal numbers the result is the one that a stable sort would
+/// put at that rank.
 struct RankSearch: ~Copyable {
     private enum Step {
-        /// Those whose highest bits are known.
+        /// The search is narrowing down the numbers that have the known prefix.
         case narrowing
-        /// The one that lies behind so many equal ones.
+        /// The search is looking for a number with this sort key, after skipping `rank` equal ones.
         case finding(UInt128)
         case done
     }
@@ -18,16 +19,18 @@ struct RankSearch: ~Copyable {
     private(set) var answer = Value.nil
     private var count = 0
 
-    /// Of the number sought among those that are looked at, from 0.
+    /// The zero-based rank of the target among the remaining candidates.
     private var rank = 0
     private var share: Double?
 
-    /// The bits of all that are looked at, above `unknownBits`.
+    /// The bits above `unknownBits`, which all candidates share.
     private var prefix: UInt128 = 0
     private var unknownBits = 128
 
     private var kept: [UInt128] = []
-    /// How many begin with each value of the next bits; empty as long as all are kept.
+    /// The number of candidates for each value of the next bits.
+    ///
+    /// It is empty while all candidates are kept.
     private var counts: [Int] = []
     private var least = UInt128.max
     private var greatest: UInt128 = 0
@@ -35,7 +38,7 @@ struct RankSearch: ~Copyable {
     private let keptLimit: Int
     private static let digitBits = 16
 
-    /// Numbers that are kept at once: 4 MiB.
+    /// The maximum number of values kept in memory, which amounts to 4 MiB.
     static let standardKeptLimit = 1 << 18
 
     init(keptLimit: Int = Self.standardKeptLimit) {
@@ -44,7 +47,7 @@ struct RankSearch: ~Copyable {
 
     var isDone: Bool { if case .done = self.step { true } else { false } }
 
-    /// Takes the next number of a pass.
+    /// Adds the next number of a pass.
     mutating func add(_ number: Value) {
         let order = number.numberOrder
         switch self.step {
@@ -67,7 +70,7 @@ struct RankSearch: ~Copyable {
         }
     }
 
-    /// The nearest rank, from 0.
+    /// Returns the zero-based nearest rank.
     static func rank(of share: Double, among count: Int) -> Int {
         min(max(Int((share * Double(count)).rounded(.up)), 1), count) - 1
     }
@@ -82,7 +85,9 @@ struct RankSearch: ~Copyable {
         Int(truncatingIfNeeded: order >> UInt128(self.unknownBits - Self.digitBits)) & (1 << Self.digitBits - 1)
     }
 
-    /// All numbers were told; `share` is how many of them aren't greater than the one sought, from 0 to 1.
+    /// Ends a pass.
+    ///
+    /// `share` is the fraction of the numbers, from 0 to 1, that are not greater than the target.
     mutating func endPass(share: Double) {
         guard case .narrowing = self.step else {
             self.step = .done
@@ -109,7 +114,7 @@ struct RankSearch: ~Copyable {
         }
     }
 
-    /// Looks at those alone that begin as the number sought.
+    /// Restricts the candidates to those that have the same next bits as the target.
     private mutating func narrow() {
         var digit = 0
         while self.rank >= self.counts[digit] {
@@ -125,10 +130,10 @@ struct RankSearch: ~Copyable {
 }
 
 extension Value {
-    /// Numbers in the order of `sort`, as bits: equal ones have the same.
+    /// A sort key that orders numbers as `sort` does, and is identical for equal numbers.
     ///
-    /// The high word is that of the largest float that isn't greater, what an integer has beyond it lies behind: less than
-    /// 1,024.
+    /// The high word encodes the largest float that is not greater than the number. The low word holds an integer's
+    /// excess over that float, which is less than 1,024.
     fileprivate var numberOrder: UInt128 {
         var float = self.float
         var rest: UInt64 = 0
@@ -136,13 +141,13 @@ extension Value {
             let integer = self.integer
             float = Double(integer)
             if integer.magnitude > 1 << 53 {
-                // 2^63 is the only one that no integer reaches.
+                // 2^63 is the only possible float here that does not fit in an integer.
                 if float >= 0x1p63 || Int64(float) > integer { float = float.nextDown }
                 rest = UInt64(integer - Int64(float))
             }
         }
         if float.isNaN { return .max }
-        // Of zeros neither is less.
+        // Positive and negative zero are equal.
         let bits = float == 0 ? 0 : float.bitPattern
         let order = bits >> 63 == 1 ? ~bits : bits | 1 << 63
         return UInt128(order) << 64 | UInt128(rest) << 54
@@ -152,15 +157,15 @@ extension Value {
 // MARK: Quantiles
 
 extension Workspace {
-    /// The nearest-rank quantile of a list, and the median.
+    /// Returns the nearest-rank quantile or the median of a list.
     mutating func quantile(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
-        // The first argument decides which order it is.
+        // The type of the first argument determines the argument order.
         let isShareFirst = builtin == .quantile && arguments[0].isNumber
         let elements = try self.elements(arguments[isShareFirst ? 1 : 0], builtin)
         let share = try self.share(builtin, arguments, sequenceIndex: isShareFirst ? 1 : 0)
         for index in 0..<elements.count { _ = try self.number(elements[index], builtin) }
         try self.check(share)
-        // Their digits have no order in a few bits.
+        // Long integers have no fixed-width sort key.
         for index in 0..<elements.count where elements[index].has(.longInteger) {
             return try self.sortedQuantile(elements, share: share)
         }
@@ -173,7 +178,7 @@ extension Workspace {
         return search.answer
     }
 
-    /// By sorting all of them.
+    /// Returns the quantile by sorting all elements.
     private mutating func sortedQuantile(_ elements: Elements, share: Double) throws(Code) -> Value {
         let list = try self.makeElements(1)
         list[0] = Value(.list, of: elements)
@@ -197,7 +202,9 @@ extension Workspace {
 }
 
 extension Machine where Host: ~Copyable {
-    /// The same of a stream, which is read once for each pass; integers beyond 64 bits must fit into memory.
+    /// Returns the quantile of a stream, which is read once per pass.
+    ///
+    /// A stream with integers wider than 64 bits must fit in memory.
     mutating func quantile(_ builtin: Builtin, _ arguments: Elements, streamIndex: Int) throws(Code) -> Value {
         let stream = Int(arguments[streamIndex].bits)
         let share = try self.workspace.share(builtin, arguments, sequenceIndex: streamIndex)

@@ -1,7 +1,7 @@
-/// A regex that is one class of ASCII bytes, such as `\s+`, `[^a-z]+`, `,`: it needs no regex engine.
+/// A regex that is a single class of ASCII bytes, such as `\s+`, `[^a-z]+` or `,`, and so needs no regex engine.
 ///
-/// Negated classes match whole scalars in PCRE2; splitting at runs of them gives the same pieces byte by byte only
-/// where the class is repeated, so others aren't recognised.
+/// In PCRE2, a negated class matches whole scalars. Splitting byte by byte gives the same pieces only if the class is
+/// repeated, so other negated classes are not recognised.
 struct RegexByteClass {
     private(set) var members = ByteClass()
     private(set) var isRepeated = false
@@ -40,14 +40,14 @@ struct RegexByteClass {
         }
         if isNegated {
             self.members = self.members.complement
-            // Bytes that aren't UTF-8 never match in PCRE2: such text must go through it.
+            // Invalid UTF-8 never matches in PCRE2, so such text must still go through PCRE2.
         }
         return true
     }
 
     private static let spaces: [UInt8] = [0x20, 0x09, 0x0A, 0x0B, 0x0C, 0x0D]
 
-    /// The bytes of one character or escape, or nil where it is something else.
+    /// Consumes one character or escape and returns the bytes that it matches, or nil for any other syntax.
     private static func takeAtom(_ rest: inout ArraySlice<UInt8>, inSet: Bool) -> [UInt8]? {
         guard let first = rest.popFirst(), first < 0x80 else { return nil }
         guard first == UInt8(ascii: "\\") else {

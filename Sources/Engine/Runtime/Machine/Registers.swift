@@ -1,4 +1,4 @@
-/// The registers of the running function: a window of the machine's stack.
+/// The registers of the running function, which are a window into the machine's stack.
 @safe
 struct Registers {
     let start: UnsafeMutablePointer<Value>
@@ -26,13 +26,13 @@ struct Registers {
         unsafe self.start[Int(index) &+ offset].bits = bits
     }
 
-    /// So many registers from one on.
+    /// Returns `count` consecutive registers, starting at `first`.
     @inline(__always)
     func slice(_ first: UInt16, _ count: Int) -> Elements {
         unsafe Elements(start: self.start + Int(first), count: count)
     }
 
-    /// The closure that runs: it lies before its registers.
+    /// The running closure, which is stored directly before its registers.
     @inline(__always)
     var closure: Value { unsafe self.start[-1] }
 }

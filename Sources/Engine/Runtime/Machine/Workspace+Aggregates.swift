@@ -1,14 +1,16 @@
 internal import FluentSyntax
 
-/// An aggregate of values that come one by one.
+/// An aggregate over values that arrive one at a time.
 struct Aggregate: ~Copyable {
     let builtin: Builtin
     var count: Int64 = 0
     var sum = NumberSum()
-    /// The smallest or largest value so far: the caller keeps it alive.
+    /// The smallest or largest value so far.
+    ///
+    /// The caller must keep it alive.
     var kept = Value.nil
     var distinct = EncodedKeySet()
-    /// Whether the host has taken keys before those in `distinct`; nil where it takes none.
+    /// Whether earlier keys have been spilled to the host, or nil if the host cannot spill.
     var hasSpilled: Bool? = false
 
     init(_ builtin: Builtin) {
@@ -16,20 +18,21 @@ struct Aggregate: ~Copyable {
     }
 }
 
-/// A sum that doesn't depend on the order of its numbers, as far as digits show: integers in 128 bits, floats in
-/// double-double.
+/// A sum whose printed digits do not depend on the order of its terms.
+///
+/// Integers are summed in 128 bits, and floats in double-double.
 package struct NumberSum: Hashable, Sendable {
     package private(set) var integers: Int128 = 0
     package private(set) var high = 0.0
     package private(set) var low = 0.0
-    /// The floats added naively: what the sum is when it isn't finite.
+    /// The uncompensated sum of the floats, which is the result if the sum is not finite.
     package private(set) var plain = 0.0
     package private(set) var hasFloats = false
 
-    /// Whether an integer beyond 64 bits was added: then the sum may be one too.
+    /// Whether an integer wider than 64 bits was added, in which case the sum may be that wide too.
     private(set) var hasLongs = false
 
-    /// Whether one was added that has too many digits to be added exactly.
+    /// Whether an integer with too many digits to be summed exactly was added.
     private(set) var isInexact = false
 
     package init() {}
@@ -53,7 +56,7 @@ package struct NumberSum: Hashable, Sendable {
         self.addToPair(float)
     }
 
-    /// Adds an integer beyond 64 bits.
+    /// Adds an integer wider than 64 bits.
     mutating func add(longInteger digits: Bytes) {
         if let integer = LongInteger.summand(digits) {
             self.integers &+= integer
@@ -75,7 +78,7 @@ package struct NumberSum: Hashable, Sendable {
         self.addToPair(other.low)
     }
 
-    /// Knuth's two-sum, then the pair is made canonical again.
+    /// Adds a float with Knuth's two-sum, and renormalises the pair.
     private mutating func addToPair(_ float: Double) {
         let sum = self.high + float
         let part = sum - self.high
@@ -84,7 +87,7 @@ package struct NumberSum: Hashable, Sendable {
         self.low = error - (self.high - sum)
     }
 
-    /// Nil where the sum of integers doesn't fit 64 bits.
+    /// The sum, or nil if it is an integer that does not fit in 64 bits.
     package var value: Value? {
         if self.hasFloats { return Value(self.float) }
         return Int64(exactly: self.integers).map { Value($0) }
@@ -92,7 +95,7 @@ package struct NumberSum: Hashable, Sendable {
 
     package var float: Double {
         var total = self
-        // Never parts that are larger than the whole: they would cancel, and take the floats' last digits with them.
+        // Never add parts larger than the total, because they would cancel and lose the last digits of the floats.
         let whole = Double(self.integers)
         total.addToPair(whole)
         if let exact = Int128(exactly: whole), exact != self.integers {

@@ -28,7 +28,7 @@ extension Workspace {
         }
     }
 
-    /// `+ - * /` of any number of arguments: the types of all are checked first.
+    /// Performs `+`, `-`, `*` or `/` on any number of arguments, after checking all their types.
     private mutating func fold(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         for index in 0..<arguments.count where !arguments[index].isNumber {
             throw self.mismatch(builtin, TypeName.number, arguments[index])
@@ -46,7 +46,7 @@ extension Workspace {
         return result
     }
 
-    /// One operation on two values.
+    /// Performs one arithmetic operation on two values.
     @inline(never)
     mutating func arithmetic(_ builtin: Builtin, _ left: Value, _ right: Value) throws(Code) -> Value {
         guard left.has(.integer), right.has(.integer) else {
@@ -121,7 +121,7 @@ extension Workspace {
         var result: Int64 = 1
         var square = base.integer
         var rest = exponent.integer
-        // Bases of magnitude 0 and 1 never overflow; all others do before 64 rounds.
+        // Bases of magnitude 0 and 1 never overflow, and all others overflow within 64 iterations.
         while rest > 0 {
             if rest & 1 == 1 {
                 let (product, overflowed) = result.multipliedReportingOverflow(by: square)
@@ -160,7 +160,7 @@ extension Workspace {
         }
     }
 
-    /// Both are numbers, or both strings.
+    /// Throws unless both values are numbers or both are strings.
     @inline(__always)
     func checkComparable(_ first: Value, _ other: Value, _ builtin: Builtin) throws(Code) {
         if first.has(.string) {
@@ -171,7 +171,9 @@ extension Workspace {
         if !other.isNumber { throw self.mismatch(builtin, TypeName.number, other) }
     }
 
-    /// Whether a comparison of comparable values holds: never with NaN.
+    /// Returns whether a comparison of two comparable values is true.
+    ///
+    /// A comparison with NaN is always false.
     static func holds(_ builtin: Builtin, _ left: Value, _ right: Value) -> Bool {
         let order: Int
         if left.has(.string) {

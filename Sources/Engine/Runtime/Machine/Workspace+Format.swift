@@ -1,6 +1,8 @@
 internal import FluentSyntax
 
-/// `format`: `%[-0][width][.precision]` and one of d s f e x, or `%%`.
+/// The `format` builtin.
+///
+/// A directive is `%%`, or `%[-0][width][.precision]` followed by one of d, s, f, e and x.
 extension Workspace {
     private struct Directive {
         var isLeftAligned = false
@@ -10,7 +12,7 @@ extension Workspace {
         var conversion: UInt8 = 0
     }
 
-    /// Widths and precisions beyond it are refused.
+    /// The maximum width and precision.
     private static let formatWidthLimit = 999
 
     mutating func format(_ arguments: Elements) throws(Code) -> Value {
@@ -134,9 +136,9 @@ extension Workspace {
     }
 }
 
-/// Floats with a given number of digits, rounded from their exact value, half to even.
+/// The formatting of floats with a given number of digits, rounded half to even from their exact value.
 enum DecimalText {
-    /// Like `%.2f` of C.
+    /// Formats a number like `%.2f` in C.
     static func fixed(_ number: Double, digits: Int) -> String {
         guard number.isFinite else { return number.description }
         var (whole, scale) = self.exact(number.magnitude)
@@ -149,7 +151,7 @@ enum DecimalText {
         return sign + text.dropLast(scale) + (digits > 0 ? "." + fraction : "")
     }
 
-    /// Like `%.2e` of C.
+    /// Formats a number like `%.2e` in C.
     static func exponential(_ number: Double, digits: Int) -> String {
         guard number.isFinite else { return number.description }
         var (whole, scale) = self.exact(number.magnitude)
@@ -158,7 +160,7 @@ enum DecimalText {
         if text.count > digits + 1 {
             whole.round(dropping: text.count - 1 - digits)
             let rounded = whole.description
-            // 9.99 became 10.0.
+            // Rounding carried into a new digit, as when 9.99 becomes 10.0.
             if rounded.count > digits + 1 { exponent += 1 }
             text = String(rounded.prefix(digits + 1))
         }
@@ -169,7 +171,7 @@ enum DecimalText {
         return sign + text.prefix(1) + (digits > 0 ? "." + text.dropFirst() : "") + "e" + power
     }
 
-    /// A number as an integer and how many of its digits are a fraction.
+    /// Returns a number exactly, as an integer and the count of its digits that are fractional.
     private static func exact(_ magnitude: Double) -> (BigDecimal, Int) {
         guard magnitude > 0 else { return (BigDecimal(0), 0) }
         let significand = magnitude.significandBitPattern | (magnitude.isNormal ? 1 << 52 : 0)
@@ -185,7 +187,7 @@ enum DecimalText {
     }
 }
 
-/// A large natural number in limbs of nine decimal digits, the lowest first.
+/// A large natural number, stored as limbs of nine decimal digits with the least significant first.
 struct BigDecimal: CustomStringConvertible {
     private static let limb: UInt64 = 1_000_000_000
     private static let limbDigits = 9
@@ -209,7 +211,7 @@ struct BigDecimal: CustomStringConvertible {
         if carry > 0 { self.limbs.append(carry) }
     }
 
-    /// Drops so many of the last digits, and rounds what stays half to even.
+    /// Drops the last `count` digits, rounding half to even.
     mutating func round(dropping count: Int) {
         guard count > 0 else { return }
         var digits = Array(self.description.utf8)

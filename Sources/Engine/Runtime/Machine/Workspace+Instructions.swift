@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// What instructions do where it takes more than a line.
+/// The implementations of instructions that are too long for the interpreter loop.
 extension Workspace {
     @inline(never)
     mutating func compareSlowly(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
@@ -25,7 +25,9 @@ extension Workspace {
         }
     }
 
-    /// Text is compared for free as long as it is short.
+    /// Charges steps for comparing a long string.
+    ///
+    /// Comparing a short one is free.
     @inline(__always)
     mutating func countComparison(_ left: Value) throws(Code) {
         if left.count >= Self.countedComparisonBytes, left.isText { try self.count(bytes: left.count) }
@@ -51,7 +53,9 @@ extension Workspace {
         return closure
     }
 
-    /// Replaces the key in register a by its value; false where the map doesn't have it.
+    /// Replaces the key in register a with its value.
+    ///
+    /// Returns false if the map does not contain the key.
     mutating func matchKey(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
         let map = registers[i.b]
         let key = registers[i.a]
@@ -63,7 +67,9 @@ extension Workspace {
         return true
     }
 
-    /// A map of pairs in a row: of equal keys the last value counts, at the first one's place.
+    /// Creates a map from alternating keys and values.
+    ///
+    /// A duplicate key keeps its first position and takes its last value.
     mutating func makeMap(_ pairs: Elements, _ builtin: Builtin) throws(Code) -> Value {
         let elements = try self.makeElements(pairs.count)
         var map = Value(.map, of: elements.slice(0, 0))
@@ -83,7 +89,7 @@ extension Workspace {
         return map
     }
 
-    // MARK: Lists under construction
+    // MARK: List builders
 
     @inline(__always)
     mutating func appending(_ value: Value, to list: Value) throws(Code) -> Value {
@@ -91,7 +97,7 @@ extension Workspace {
             ? try self.growing(list).appended(value) : list.appended(value)
     }
 
-    /// A copy with room for more.
+    /// Returns a copy of a list builder with more capacity.
     @inline(never)
     mutating func growing(_ list: Value) throws(Code) -> Value {
         let room = try self.makeBuilder(capacity: max(4, list.count * 2))
@@ -114,7 +120,7 @@ extension Workspace {
 
     // MARK: Ranges
 
-    /// Registers a … a + 2 become the next number, the end and the step.
+    /// Stores the next number, the end and the step in registers a … a + 2.
     mutating func beginRange(_ i: Instruction, _ registers: Registers) throws(Code) {
         let range = try self.range(registers.slice(i.b, Int(i.extra)))
         registers[i.a] = Value(range.start)
@@ -137,12 +143,12 @@ extension Machine where Host: ~Copyable {
     }
 }
 
-/// A list under construction: its elements lie behind a header.
+/// The layout of a list builder, whose elements follow a header.
 ///
 /// | offset | bytes | field                                                                          |
 /// | -----: | ----: | ------------------------------------------------------------------------------ |
-/// |      0 |     8 | elements that there is room for                                                |
-/// |      8 |     8 | number of the stream in which the host keeps those before; 0: there are none   |
+/// |      0 |     8 | capacity in elements                                                           |
+/// |      8 |     8 | number of the host's stream that holds the earlier elements, or 0 if none      |
 extension Value {
     static let builderTag: UInt8 = 0xFE
     static let builderHeaderBytes = 16
@@ -156,7 +162,7 @@ extension Value {
         return Int(unsafe (self.address - Self.builderHeaderBytes).load(as: UInt64.self))
     }
 
-    /// The stream that holds what came before the elements here; nil where all are here.
+    /// The stream that holds the earlier elements, or nil if all elements are in memory.
     var builderStream: Int? {
         get {
             guard self.bits != 0 else { return nil }
@@ -170,7 +176,9 @@ extension Value {
         }
     }
 
-    /// The same with a value more, for which there is room.
+    /// Returns the builder with one more value.
+    ///
+    /// The capacity must be sufficient.
     @inline(__always)
     func appended(_ value: Value) -> Value {
         unsafe self.elements.start[self.count] = value

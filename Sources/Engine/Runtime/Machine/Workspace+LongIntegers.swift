@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Arithmetic in which an integer beyond 64 bits takes part: exact, whatever its result is.
+/// Exact arithmetic in which an operand is an integer wider than 64 bits.
 extension Workspace {
-    /// `+ - * /`, `quot`, `rem` and `mod` of two integers, of which one at least is long.
+    /// Performs `+`, `-`, `*`, `/`, `quot`, `rem` or `mod` on two integers, at least one of which is long.
     @inline(never)
     mutating func computeLong(_ builtin: Builtin, _ left: Value, _ right: Value) throws(Code) -> Value {
         let a = try self.wide(left, builtin)
@@ -24,15 +24,15 @@ extension Workspace {
         return try self.make(result, builtin)
     }
 
-    /// A long integer without its sign.
+    /// Returns the absolute value of a long integer.
     mutating func absoluteLong(_ value: Value) throws(Code) -> Value {
         let text = value.text
         return text[0] == UInt8(ascii: "-") ? try self.computeLong(.subtract, Value(Int64(0)), value) : value
     }
 
-    /// A power of a long integer, whose exponent isn't negative.
+    /// Raises a long integer to a non-negative power.
     mutating func powerOfLong(_ base: Value, _ exponent: Int64) throws(Code) -> Value {
-        // Numbers of 19 digits and more have too many at the 16th power.
+        // The 16th power of a number with 19 or more digits exceeds the digit limit.
         guard exponent < 16 else { throw Self.tooLong(.power) }
         let factor = try self.wide(base, .power)
         var result = WideInteger(1)
@@ -51,7 +51,7 @@ extension Workspace {
 
     private mutating func make(_ result: WideInteger, _ builtin: Builtin) throws(Code) -> Value {
         guard !result.isTooLong else { throw Self.tooLong(builtin) }
-        // Work grows with the digits, of which there are few.
+        // The work is proportional to the number of digits, which is bounded.
         try self.count(bytes: WideInteger.digitLimit)
         guard let value = result.value(in: &self.arena) else { throw self.memoryLimit }
         return value

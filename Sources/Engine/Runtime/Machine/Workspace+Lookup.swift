@@ -32,7 +32,7 @@ extension Workspace {
         }
     }
 
-    /// A map, or nil as the empty one.
+    /// Returns the value as a map, treating nil as an empty map.
     private mutating func map(_ value: Value, _ builtin: Builtin) throws(Code) -> Value {
         if value.has(.map) { return value }
         guard value.has(.nil) else { throw self.mismatch(builtin, TypeName.map, value) }
@@ -95,7 +95,9 @@ extension Workspace {
         return map
     }
 
-    /// A copy of a map with one entry set: in place where the map is what was built last and the key is new.
+    /// Returns a copy of a map with one entry set.
+    ///
+    /// If the key is new and the map was the last allocation, it is extended in place.
     private mutating func storing(
         _ value: Value,
         at key: Value,
@@ -118,7 +120,7 @@ extension Workspace {
         return Value(.map, of: grown)
     }
 
-    /// The same elements with room for more behind them.
+    /// Returns the same elements followed by `count` additional slots.
     mutating func longer(_ elements: Elements, by count: Int) throws(Code) -> Elements {
         let stride = MemoryLayout<Value>.stride
         if unsafe self.arena.extend(unsafe UnsafeRawPointer(elements.start + elements.count), by: count * stride) {
@@ -130,7 +132,7 @@ extension Workspace {
         return copy
     }
 
-    /// The halves of `update` around the call: two arguments look up, three store.
+    /// Performs the parts of `update` before and after the call: a lookup with two arguments, or a store with three.
     private mutating func update(_ arguments: Elements) throws(Code) -> Value {
         guard arguments.count == 2 else {
             let map = try self.map(arguments[0], .update)
@@ -184,7 +186,9 @@ extension Workspace {
         return Value(.set, of: elements.slice(0, count))
     }
 
-    /// The number of a key in a table, and whether it is new; the table's bytes count against the memory limit.
+    /// Inserts a key, and returns its index and whether it is new.
+    ///
+    /// The table's size is subject to the memory limit.
     mutating func insert(
         _ value: Value,
         into table: inout EncodedKeySet,
@@ -248,7 +252,8 @@ extension Workspace {
 }
 
 extension Value {
-    /// Whether a map has a field that is written as the symbol is, but for a quote at its end: `'user'` is `user'`.
+    /// Returns whether a map has a field that is spelled like the symbol, ignoring a trailing quote: `'user'` is read
+    /// as `user'`.
     fileprivate func hasField(calledLike symbol: Value) -> Bool {
         var name = symbol.text
         if name.count > 1, name[name.count - 1] == UInt8(ascii: "'") { name = name.slice(0, name.count - 1) }

@@ -8,7 +8,7 @@ extension Workspace {
         case .split: return try self.split(arguments)
         case .replace: return try self.replace(arguments)
         default:
-            // The first argument decides which order it is.
+            // The type of the first argument determines the argument order.
             let isRegexFirst = arguments[0].has(.regex)
             let text = try self.text(arguments[isRegexFirst ? 1 : 0], builtin)
             let regex = arguments[isRegexFirst ? 0 : 1]
@@ -22,7 +22,7 @@ extension Workspace {
         }
     }
 
-    /// The last match: its text, or where the regex has groups the list of that and theirs.
+    /// Returns the text of the last match or, if the regex has groups, a list of that text and the text of each group.
     private mutating func makeMatch(_ regex: Value, in text: Bytes) throws(Code) -> Value {
         let groupCount = self.regexes[regex.regexRecord.index].groupCount
         if groupCount == 0 { return self.group(0, in: text) }
@@ -47,7 +47,7 @@ extension Workspace {
         return list.finishedBuilder
     }
 
-    /// Where the search for the next match begins.
+    /// Returns the offset at which the search for the next match starts.
     private static func offset(after match: Range<Int>, in text: Bytes) -> Int {
         guard match.isEmpty else { return match.upperBound }
         return match.upperBound < text.count
@@ -98,7 +98,7 @@ extension Workspace {
         return try self.takeScratch()
     }
 
-    /// Appends a replacement with `$0` … `$9` and `$$` filled in.
+    /// Appends a replacement, expanding `$0` … `$9` and `$$`.
     private mutating func expand(_ replacement: Bytes, in text: Bytes) {
         var offset = 0
         while offset < replacement.count {

@@ -9,7 +9,7 @@ extension Workspace {
             let elements = try self.elements(arguments[arguments.count - 1], builtin)
             return try self.sorted(elements, by: elements, sign: sign, builtin)
         case .sortBy:
-            // The compiler has called the function: its results come first, and the order comes last.
+            // The compiled code has already called the function. Its results come first, and the order comes last.
             let sign = arguments.count == 3 ? try self.sign(ofOrder: arguments[2], builtin) : 1
             return try self.sorted(arguments[1].elements, by: arguments[0].elements, sign: sign, builtin)
         case .frequencies:
@@ -37,7 +37,7 @@ extension Workspace {
         return order.builtin == .less ? 1 : -1
     }
 
-    /// A map from each distinct element to the number of its occurrences, in order of first occurrence.
+    /// Returns a map from each distinct element to the number of its occurrences, in order of first occurrence.
     private mutating func frequencies(of elements: Elements) throws(Code) -> Value {
         var table = EncodedKeySet()
         var entries: [(first: Int, count: Int64)] = []
@@ -54,7 +54,9 @@ extension Workspace {
         return Value(.map, of: map)
     }
 
-    /// Elements in the order of their keys; of equal keys in their own.
+    /// Returns the elements sorted by their keys.
+    ///
+    /// The sort is stable.
     private mutating func sorted(
         _ elements: Elements,
         by keys: Elements,
@@ -62,7 +64,7 @@ extension Workspace {
         _ builtin: Builtin
     ) throws(Code) -> Value {
         let count = elements.count
-        // About the comparisons of a merge sort.
+        // This approximates the number of comparisons in a merge sort.
         try self.count(count * (Int.bitWidth - count.leadingZeroBitCount))
         var walk = ValueWalk(stepsLeft: self.allStepsLeft)
         var failure: ValueWalkError?
@@ -83,7 +85,7 @@ extension Workspace {
         return Value(.list, of: list)
     }
 
-    /// A map from each key to the list of its elements.
+    /// Returns a map from each key to the list of its elements.
     private mutating func grouped(_ elements: Elements, by keys: Elements) throws(Code) -> Value {
         var table = EncodedKeySet()
         var groups: [Int] = []

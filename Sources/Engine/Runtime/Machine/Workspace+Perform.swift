@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Builtins that need nothing but their arguments and memory.
+/// The builtins that need only their arguments and memory.
 ///
-/// Arguments are values of this record, evaluated, none of them a stream; their number is right.
+/// The arguments are evaluated values of the current record. None is a stream, and their number has been checked.
 extension Workspace {
     mutating func perform(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {
@@ -59,7 +59,7 @@ extension Workspace {
         case .isKeyword: Value(value.has(.keyword))
         case .isSymbol: Value(value.has(.symbol))
         case .isPermanentFailure:
-            // What `catch` and `on-failure` get.
+            // The argument is the map that `catch` and `on-failure` receive.
             Value(
                 value.has(.map)
                     && value.entry("error").map { $0.isText && EvaluationError.Code.isPermanent($0.text.string) }

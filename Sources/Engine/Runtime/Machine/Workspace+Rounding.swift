@@ -1,7 +1,11 @@
 internal import FluentSyntax
 
-/// `round` with a number of decimal digits; halves are rounded away from zero.
+/// The implementation of `round` with a number of decimal digits.
+///
+/// Halves are rounded away from zero.
 extension Workspace {
+    /// The limit on the digit count.
+    ///
     /// No number has a digit this far from the decimal point, so larger counts have the same effect.
     private static let roundedDigitLimit: Int64 = 1 << 40
 
@@ -49,7 +53,8 @@ extension Double {
         guard abs(digits) < Self.powersOfTen.count else { return self.roundedAsText(digits) }
         let power = Self.powersOfTen[abs(digits)]
         let lower = (digits >= 0 ? self * power : self / power).rounded(.down)
-        // A midpoint of at most 15 digits is printed exactly, so comparing floats is the same as comparing texts.
+        // A midpoint of at most 15 digits is printed exactly, so comparing floats is the same as comparing their
+        // printed forms.
         guard lower < 1e14 else { return self.roundedAsText(digits) }
         func unscaled(_ number: Double) -> Double { digits >= 0 ? number / power : number * power }
         return unscaled(self >= unscaled(lower + 0.5) ? lower + 1 : lower)

@@ -61,7 +61,7 @@ extension Workspace {
 
     private mutating func element(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         let sequence = arguments[0]
-        // What is already a list isn't counted by its length for one element.
+        // Accessing one element of a list is not charged by the list's length.
         let elements = sequence.has(.list) ? sequence.elements : try self.elements(sequence, builtin)
         switch builtin {
         case .first: return elements.count > 0 ? elements[0] : .nil
@@ -93,7 +93,7 @@ extension Workspace {
         return Value(.list, of: list)
     }
 
-    /// The bounds of `range`: types, then the step are checked.
+    /// Returns the bounds of a `range`, after checking the argument types and then the step.
     func range(_ arguments: Elements) throws(Code) -> (start: Int64, end: Int64, step: Int64) {
         var numbers: [Int64] = []
         for index in 0..<arguments.count { numbers.append(try self.integer(arguments[index], .range)) }

@@ -2,13 +2,14 @@ internal import CKernels
 internal import FluentSyntax
 internal import RegularExpressions
 
-/// Splitting text piece by piece.
+/// The incremental splitting of text.
 ///
-/// The state is four registers: the text, the offset of the next piece (beyond the text when there is none), the
-/// separator, and what is known of the bytes ahead. The separator is a string, a regex, or the address of the record of
-/// a regex that is one byte class, as an integer whose count tells that the class is repeated. Only a byte class looks
-/// ahead: the last register's bits are the separators that haven't been used in a window of 64 bytes, its count is the
-/// offset where that window begins. The end of the text counts as a separator.
+/// The state is four registers: the text, the offset of the next piece (past the end if there is none), the separator,
+/// and a lookahead. The separator is a string, a regex, or, for a regex that is one byte class, an integer that holds
+/// the address of its record and whose count indicates whether the class is repeated.
+///
+/// Only a byte class uses the lookahead. Its bits mark the unconsumed separators in a 64-byte window, and its count is
+/// the offset of that window. The end of the text acts as a separator.
 extension Workspace {
     mutating func beginSplit(_ i: Instruction, _ registers: Registers) throws(Code) {
         let text = try self.countedText(registers[i.b], .split)
@@ -29,7 +30,7 @@ extension Workspace {
     private static func beginSplit(_ text: Bytes, byClassOf separator: Value, _ i: Instruction, _ registers: Registers)
     {
         let record = separator.regexRecord
-        // The first piece is empty, and dropped.
+        // If the text starts with a separator, the empty first piece is dropped.
         let isDropped = !record.isRepeated && text.count > 0 && record.contains(text[0])
         let ahead = Registers.separators(of: record, in: text, at: 0)
         registers[i.a, 1] = Value(Int64(isDropped ? 1 : 0))
@@ -37,13 +38,15 @@ extension Workspace {
         registers[i.a, 3] = Value(.integer, bits: ahead, count: 0)
     }
 
-    /// Whether the regex can be matched byte by byte here: text that isn't UTF-8 has bytes that match no class.
+    /// Returns whether the regex can be matched byte by byte on this text.
+    ///
+    /// Invalid UTF-8 has bytes that match no class.
     private static func isByteClass(_ record: RegexRecord, for text: Bytes) -> Bool {
         guard unsafe record.byteClass != nil else { return false }
         return !record.contains(0x80) || text.isASCII || text.isUTF8
     }
 
-    /// The next piece of a split by a string or by a regex that is no byte class.
+    /// Loads the next piece of a split by a string, or by a regex that is not a byte class.
     @inline(never)
     mutating func nextPiece(_ i: Instruction, _ registers: Registers) throws(Code) -> Bool {
         let text = registers[i.a].text
@@ -90,7 +93,9 @@ extension Workspace {
         return true
     }
 
-    /// The next match that separates; an empty one doesn't at the start of a piece and at the end of the text.
+    /// Returns the next match that acts as a separator.
+    ///
+    /// An empty match at the start of a piece or at the end of the text does not.
     private mutating func separator(
         _ regex: Value,
         in text: Bytes,
@@ -105,7 +110,9 @@ extension Workspace {
         return later.flatMap { $0.isEmpty && $0.lowerBound == text.count ? nil : $0 }
     }
 
-    /// The next match of a regex; its groups can be asked of the matcher until the next search.
+    /// Returns the next match of a regex.
+    ///
+    /// The matcher holds its groups until the next search.
     mutating func find(_ regex: Value, in text: Bytes, from start: Int) throws(Code) -> Range<Int>? {
         let expression = self.regexes[regex.regexRecord.index]
         switch unsafe self.matcher.findNext(expression, in: text.buffer, from: start) {
@@ -115,7 +122,7 @@ extension Workspace {
         }
     }
 
-    /// All pieces at once.
+    /// Returns all pieces as a list.
     mutating func split(_ arguments: Elements) throws(Code) -> Value {
         let state = try self.makeElements(7)
         state[5] = arguments[0]
@@ -134,12 +141,12 @@ extension Workspace {
 }
 
 extension Registers {
-    /// The next piece of a split at bytes of a class where it isn't empty and its end is known.
+    /// Loads the next piece of a split at a byte class, if the piece is not empty and its end is already known.
     ///
-    /// - Returns: False, and nothing changes, where the next piece must be looked for.
+    /// Returns false and changes nothing if the next piece must be searched for.
     @inline(__always)
     static func takePiece(_ i: Instruction, _ registers: Registers) -> Bool {
-        // Nothing but a byte class knows separators ahead.
+        // Only a byte class has a lookahead.
         let ahead = registers[i.a, 3]
         guard ahead.bits != 0 else { return false }
         let start = Int(registers[i.a, 1].integer)
@@ -151,7 +158,7 @@ extension Registers {
         return true
     }
 
-    /// The next piece of a split at bytes of a class.
+    /// Loads the next piece of a split at a byte class.
     @inline(never)
     static func nextPieceByClass(_ i: Instruction, _ registers: Registers) -> Bool {
         let text = registers[i.a].text
@@ -167,19 +174,20 @@ extension Registers {
             }
             let end = window &+ separators.trailingZeroBitCount
             separators &= separators &- 1
-            // Of empty pieces a repeated class leaves none, and no split the one at the end of the text.
+            // A repeated class yields no empty pieces, and no class yields an empty piece at the end of the text.
             if end > start || (end == start && end < text.count && separator.count == 0) {
                 registers[i.b] = Value(.string, text: text.slice(start, end))
                 registers[i.a, 1] = Value(Int64(end &+ 1))
                 registers[i.a, 3] = Value(.integer, bits: separators, count: window)
                 return true
             }
-            // A separator before the start is that of a first piece which was dropped.
+            // A separator before the start belongs to a first piece that was dropped.
             if end >= start { start = end &+ 1 }
         }
     }
 
-    /// The bytes of the class among the 64 from `offset` on, and the end of the text if it lies there.
+    /// Returns a mask of the class members among the 64 bytes at `offset`, with a bit for the end of the text if it is
+    /// in that window.
     @inline(__always)
     static func separators(of record: RegexRecord, in text: Bytes, at offset: Int) -> UInt64 {
         let left = text.count &- offset
@@ -191,10 +199,12 @@ extension Registers {
 }
 
 extension RegexRecord {
-    /// Whether a byte is in the class; only where there is one.
+    /// Returns whether a byte is in the class.
+    ///
+    /// The regex must be a byte class.
     @inline(__always)
     func contains(_ byte: UInt8) -> Bool {
-        // The members are the first thing that the class holds.
+        // The member table is the first field of the class.
         unsafe UnsafeRawPointer(self.byteClass.unsafelyUnwrapped).load(fromByteOffset: Int(byte), as: UInt8.self) != 0
     }
 }

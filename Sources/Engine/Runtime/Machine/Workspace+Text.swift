@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Text.
+/// The string builtins.
 extension Workspace {
     mutating func performText(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {
@@ -50,7 +50,7 @@ extension Workspace {
         return try self.takeScratch()
     }
 
-    /// A text that is about to be read as a whole.
+    /// Returns the bytes of a string argument, and charges the steps for reading all of them.
     @inline(__always)
     mutating func countedText(_ value: Value, _ builtin: Builtin) throws(Code) -> Bytes {
         let text = try self.text(value, builtin)
@@ -58,14 +58,16 @@ extension Workspace {
         return text
     }
 
-    /// A value as `str` shows it, until the scratch buffer is used again.
+    /// Formats a value as `str` does.
+    ///
+    /// The result is valid until the scratch buffer is used again.
     mutating func shown(_ value: Value, _ builtin: Builtin) throws(Code) -> Bytes {
         self.scratch.removeAll()
         try self.show(value, builtin)
         return self.scratch.bytes
     }
 
-    /// Appends a value to the scratch buffer as `str` shows it.
+    /// Appends a value to the scratch buffer, formatted as `str` does.
     mutating func show(_ value: Value, _ builtin: Builtin) throws(Code) {
         var text = ValueText(byteLimit: self.limits.memoryBytes, walk: ValueWalk(stepsLeft: self.allStepsLeft))
         do throws(ValueWalkError) {
@@ -86,7 +88,9 @@ extension Workspace {
         return try self.appendScratch(to: arguments[0].text)
     }
 
-    /// A string longer by the scratch buffer: in place where it is what was built last.
+    /// Returns `text` with the scratch buffer appended.
+    ///
+    /// If `text` was the last allocation, it is extended in place.
     private mutating func appendScratch(to text: Bytes) throws(Code) -> Value {
         let added = self.scratch.bytes
         let end = unsafe UnsafeRawPointer(text.start) + text.count

@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Points in time: milliseconds since 1970, UTC.
+/// The builtins for timestamps, which are milliseconds since 1970 in UTC.
 extension Workspace {
-    /// `parse-time` and `format-time` take a value, and perhaps a pattern and a time zone.
+    /// Performs `parse-time` or `format-time`, which take a value and optionally a pattern and a time zone.
     mutating func performTime(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         if builtin == .formatTime { return try self.formatTime(arguments) }
         let text = try self.text(arguments[0], builtin)
@@ -40,7 +40,7 @@ extension Workspace {
         return try self.takeScratch()
     }
 
-    /// `(add-time time amount unit [zone])` and `(truncate-time time unit [zone])`.
+    /// Performs `(add-time time amount unit [zone])` or `(truncate-time time unit [zone])`.
     mutating func performCalendar(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         let time = try self.integer(arguments[0], builtin)
         let amount = builtin == .addTime ? try self.integer(arguments[1], builtin) : nil
@@ -68,7 +68,9 @@ extension Workspace {
         return unit
     }
 
-    /// Patterns are mostly the same for every record.
+    /// Returns the compiled pattern.
+    ///
+    /// It is cached, because it is usually the same for every record.
     private mutating func timePattern(_ value: Value, _ builtin: Builtin) throws(Code) -> TimePattern {
         let text = try self.text(value, builtin)
         if let known = self.times.pattern, text.equals(self.times.patternText), self.times.patternReader == builtin {
@@ -86,7 +88,7 @@ extension Workspace {
         return pattern
     }
 
-    /// Nil is UTC.
+    /// Returns the clock for a time zone argument, or nil, meaning UTC, if the argument is nil.
     private mutating func clock(_ value: Value, _ builtin: Builtin) throws(Code) -> ZoneClock? {
         if value.has(.nil) { return nil }
         let text = try self.text(value, builtin)
@@ -101,20 +103,22 @@ extension Workspace {
     }
 }
 
-/// The pattern and the zone that were used last.
+/// A cache of the most recently used time pattern and time zone.
 struct TimeMemory {
     var pattern: TimePattern?
     var patternText: [UInt8] = []
-    /// For which builtin it was found to be right.
+    /// The builtin for which the cached pattern was validated.
     var patternReader = Builtin.formatTime
     var clock: ZoneClock?
     var clockText: [UInt8] = []
-    /// The units that have been used, of which each has two spellings.
+    /// The units that have been used, by name.
+    ///
+    /// Each unit has two spellings.
     var units: [(name: [UInt8], unit: CalendarUnit)] = []
 
     static let universalClock = ZoneClock(TimeZoneRules(name: "UTC", offset: 0))
 
-    /// `2024-02-29T12:30:00.000Z`.
+    /// The default pattern, which produces `2024-02-29T12:30:00.000Z`.
     static let standardPattern: TimePattern = {
         guard let pattern = try? TimePattern(Array("yyyy-MM-dd'T'HH:mm:ss.SSSXXX".utf8)) else {
             preconditionFailure("it is a pattern")

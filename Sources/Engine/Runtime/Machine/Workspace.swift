@@ -1,22 +1,26 @@
 package import FluentSyntax
 internal import RegularExpressions
 
-/// What builtins work with: memory for values, buffers, and the count of steps.
+/// The resources that builtins use: memory for values, scratch buffers and the step counter.
 @safe
 package struct Workspace: ~Copyable {
     package typealias Code = EvaluationError.Code
 
     package var arena: Arena
     package let limits: MachineLimits
-    /// Below zero the slice of steps is used up: ``refill()`` gives the next one, or says why there is none.
+    /// The steps left in the current slice.
+    ///
+    /// If it is negative, ``refill()`` starts the next slice or throws.
     package private(set) var stepsLeft = 0
-    /// Steps of the record behind those.
+    /// The steps that the record has left after the current slice.
     private var stepsBehind = 0
-    /// The function is preempted once no more than this many steps are left; 0 if it runs to its end.
+    /// The number of remaining steps at which the function is preempted, or 0 if it runs to completion.
     private var preemptionMark = 0
     /// Whether the last failure only stopped the machine at the end of a time slice.
     var isPreempted = false
-    /// Whether the work was called off: asked once a slice, so that a lambda that runs long needn't end by itself.
+    /// A test for cancellation.
+    ///
+    /// It is called once per slice, so that a long-running lambda can be interrupted.
     var isCancelled: (@Sendable () -> Bool)?
     var scratch = ByteBuffer()
     var matcher = RegularExpressionMatcher()
@@ -38,10 +42,10 @@ package struct Workspace: ~Copyable {
         if self.stepsLeft < 0 { try self.refill() }
     }
 
-    /// Steps between two looks at ``isCancelled``: a few milliseconds of most lambdas.
+    /// The number of steps between two calls of ``isCancelled``, which is a few milliseconds for most lambdas.
     private static let sliceSteps = 1 << 16
 
-    /// Steps that the record may still take, in this slice and behind it.
+    /// The total number of steps that the record may still take, including the current slice.
     var allStepsLeft: Int {
         get { self.stepsLeft &+ self.stepsBehind }
         set {
@@ -50,11 +54,11 @@ package struct Workspace: ~Copyable {
         }
     }
 
-    /// Counts steps without a look at what is left.
+    /// Counts steps without checking the limit.
     @inline(__always)
     mutating func countUnchecked(_ steps: Int = 1) { self.stepsLeft &-= steps }
 
-    /// Goes on with the next slice of steps.
+    /// Starts the next slice of steps.
     @inline(never)
     mutating func refill() throws(Code) {
         // A function with a time slice returns to its scheduler soon anyway.
@@ -75,7 +79,9 @@ package struct Workspace: ~Copyable {
         throw .cancelled
     }
 
-    /// Preempts the running function at the first call or loop iteration after `steps` steps; nil turns that off.
+    /// Preempts the running function at the first call or loop iteration after `steps` steps.
+    ///
+    /// Nil disables preemption.
     @inline(__always)
     mutating func setTimeSlice(steps: Int?) {
         let left = self.allStepsLeft
@@ -83,7 +89,7 @@ package struct Workspace: ~Copyable {
         self.allStepsLeft = left
     }
 
-    /// Counts bytes of text that a builtin reads or makes.
+    /// Charges steps for the bytes of text that a builtin reads or produces.
     @inline(__always)
     mutating func count(bytes: Int) throws(Code) {
         try self.count(bytes / Self.bytesPerStep)
@@ -95,7 +101,7 @@ package struct Workspace: ~Copyable {
 
     var memoryLimit: Code { .memoryLimit(bytes: Int64(self.limits.memoryBytes)) }
 
-    /// Runs a walk through values that counts as steps of this record.
+    /// Runs a traversal of values, and charges its steps to this record.
     @inline(__always)
     mutating func walk<Result>(
         _ builtin: Builtin,
@@ -154,7 +160,7 @@ package struct Workspace: ~Copyable {
         return value
     }
 
-    /// A string of what was put in the scratch buffer.
+    /// Creates a string from the contents of the scratch buffer.
     mutating func takeScratch() throws(Code) -> Value {
         try self.count(bytes: self.scratch.count)
         guard let value = self.arena.makeText(.string, copying: self.scratch.bytes) else { throw self.memoryLimit }
@@ -197,7 +203,9 @@ package struct Workspace: ~Copyable {
         return LongInteger.float(value.text)
     }
 
-    /// The elements of a sequence; those of a map are `[key value]` lists.
+    /// Returns the elements of a sequence.
+    ///
+    /// The elements of a map are `[key value]` lists.
     @inline(__always)
     mutating func elements(_ value: Value, _ builtin: Builtin) throws(Code) -> Elements {
         let elements: Elements

@@ -4,9 +4,11 @@ internal import FluentSyntax
 ///
 /// Times are milliseconds since 1970. Both functions return nil for a time outside the years 0 to 9999.
 extension ZoneClock {
-    /// Adds elapsed time for units up to an hour; larger units keep the local time of day.
+    /// Adds an amount of a unit to a time.
     ///
-    /// A day that the target month lacks becomes its last day.
+    /// Units up to an hour add elapsed time, and larger units keep the local time of day.
+    ///
+    /// If the target month is too short, the result is its last day.
     mutating func adding(_ amount: Int64, _ unit: CalendarUnit, to time: Int64) -> Int64? {
         guard var date = self.date(at: time) else { return nil }
         let result: Int64
@@ -32,7 +34,9 @@ extension ZoneClock {
         return self.date(at: result) == nil ? nil : result
     }
 
-    /// The start of the unit that contains a time; weeks start on Monday.
+    /// Returns the start of the unit that contains a time.
+    ///
+    /// Weeks start on Monday.
     mutating func truncating(_ time: Int64, to unit: CalendarUnit) -> Int64? {
         guard let date = self.date(at: time) else { return nil }
         let local = self.set(to: time)

@@ -1,6 +1,6 @@
 internal import CoreTypes
 
-/// A date and time of day in the Gregorian calendar, on the clock of whatever zone is meant.
+/// A local date and time of day in the Gregorian calendar, without a time zone.
 struct CalendarTime: Hashable {
     var year = 1_970
     var month = 1
@@ -17,12 +17,14 @@ struct CalendarTime: Hashable {
         "December",
     ]
 
-    /// 1970 began on a Thursday.
+    /// The names of the weekdays, starting with Thursday, which was the first day of 1970.
     static let weekdayNames = ["Thursday", "Friday", "Saturday", "Sunday", "Monday", "Tuesday", "Wednesday"]
 
     init() {}
 
-    /// What a clock shows that is so many milliseconds past the beginning of 1970; nil outside the years 0 to 9999.
+    /// Converts local milliseconds since 1970 to a date and time.
+    ///
+    /// Returns nil outside the years 0 to 9999.
     init?(milliseconds: Int64) {
         guard Self.isNear(milliseconds) else { return nil }
         let days = Self.day(of: milliseconds)
@@ -37,12 +39,14 @@ struct CalendarTime: Hashable {
         self.hour = rest / 60
     }
 
-    /// Whether a time can be within the years 0 to 9999 on any clock: arithmetic on it can't overflow.
+    /// Returns whether a time could be within the years 0 to 9999 in some zone.
+    ///
+    /// Arithmetic on such a time cannot overflow.
     static func isNear(_ milliseconds: Int64) -> Bool {
         (-800_000 * self.millisecondsPerDay..<3_000_000 * self.millisecondsPerDay).contains(milliseconds)
     }
 
-    /// Since the beginning of 1970 on the same clock; nil where a part is out of its range: there is no 30 February.
+    /// The local milliseconds since 1970, or nil if a component is out of range, as in 30 February.
     var milliseconds: Int64? {
         guard (1...12).contains(self.month), (1...Self.dayCount(self.year, self.month)).contains(self.day),
             (0...23).contains(self.hour), (0...59).contains(self.minute), (0...59).contains(self.second)
@@ -51,7 +55,7 @@ struct CalendarTime: Hashable {
         return (Self.days(self.year, self.month, self.day) * 86_400 + seconds) * 1_000 + Int64(self.millisecond)
     }
 
-    /// From 1970-01-01 to a date that exists.
+    /// Returns the number of days from 1970-01-01 to a valid date.
     static func days(_ year: Int, _ month: Int, _ day: Int) -> Int64 {
         let shiftedYear = month <= 2 ? year - 1 : year
         let era = (shiftedYear >= 0 ? shiftedYear : shiftedYear - 399) / 400
@@ -61,13 +65,13 @@ struct CalendarTime: Hashable {
         return Int64(era * 146_097 + dayOfEra - 719_468)
     }
 
-    /// The day that a time lies in, counted from 1970-01-01.
+    /// Returns the day that contains a time, counted from 1970-01-01.
     static func day(of milliseconds: Int64) -> Int64 {
         milliseconds >= 0
             ? milliseconds / self.millisecondsPerDay : -((-(milliseconds + 1)) / self.millisecondsPerDay) - 1
     }
 
-    /// A place in ``weekdayNames``.
+    /// Returns the index of a day's weekday in ``weekdayNames``.
     static func weekday(ofDay day: Int64) -> Int { Int((day % 7 + 7) % 7) }
 
     static func isLeapYear(_ year: Int) -> Bool { year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) }

@@ -1,7 +1,9 @@
 internal import FluentSyntax
 
 extension TimePattern {
-    /// Reads a text that matches the pattern, and returns nil for any other; the text may contain the name of `zone`.
+    /// Parses text that matches the pattern, and returns nil for any other text.
+    ///
+    /// The text may contain the name of `zone`.
     func reading(of text: Bytes, in zone: TimeZoneRules?) -> TimeReading? {
         var reader = PatternReader(text, zone)
         for field in self.fields {
@@ -11,9 +13,9 @@ extension TimePattern {
     }
 }
 
-/// Reads the fields of a ``TimePattern`` one after the other.
+/// A parser that reads the fields of a ``TimePattern`` in order.
 ///
-/// If the text has a component twice, both values must agree.
+/// If a component occurs twice in the text, both values must agree.
 private struct PatternReader {
     private var cursor: TimeCursor
     private let zone: TimeZoneRules?
@@ -84,7 +86,9 @@ private struct PatternReader {
         }
     }
 
-    /// Stores a component; returns false, and keeps the earlier value, if it was read before with a different one.
+    /// Stores a component.
+    ///
+    /// Returns false and keeps the earlier value if the component was already read with a different value.
     @inline(__always)
     private mutating func set(_ component: TimePattern.Component, to number: Int) -> Bool {
         let bit = UInt8(1) << UInt8(truncatingIfNeeded: component.rawValue)
@@ -148,7 +152,9 @@ extension CalendarTime {
 }
 
 extension TimeCursor {
-    /// One or more, of which several in a pattern are one: old programs pad days with them, as in `Feb  9`.
+    /// Consumes one or more spaces.
+    ///
+    /// Consecutive spaces in a pattern act as one, because old programs pad days with them, as in `Feb  9`.
     fileprivate mutating func takeSpaces() -> Bool {
         let start = self.offset
         self.skipSpaces()
@@ -159,7 +165,7 @@ extension TimeCursor {
         isPadded ? self.digits(2, into: &number) : self.oneOrTwoDigits(into: &number)
     }
 
-    /// So many digits of a second's fraction.
+    /// Reads exactly `count` digits of a fraction of a second.
     fileprivate mutating func fraction(_ count: Int, into milliseconds: inout Int) -> Bool {
         var digits = 0
         guard self.digits(count, into: &digits) else { return false }
@@ -169,7 +175,9 @@ extension TimeCursor {
         return true
     }
 
-    /// The place of the name that comes next: as long as the pattern says, since other letters may follow.
+    /// Reads a name and returns its index.
+    ///
+    /// It reads only the form that the pattern specifies, because other letters may follow.
     fileprivate mutating func name(_ isFull: Bool, in names: [(short: TimeWord, full: TimeWord)]) -> Int? {
         for (index, name) in names.enumerated() where self.take(isFull ? name.full : name.short) { return index }
         return nil
@@ -186,7 +194,7 @@ extension TimeCursor {
     fileprivate mutating func take(_ name: String) -> Bool {
         let bytes = name.utf8
         guard !bytes.isEmpty, zip(0..., bytes).allSatisfy({ self.byte(after: $0) == $1 }) else { return false }
-        // `NZ` is not the start of `NZDT`.
+        // Do not match `NZ` at the start of `NZDT`.
         guard !(0x61...0x7A).contains(self.byte(after: bytes.count) | 0x20) else { return false }
         self.skip(bytes.count)
         return true

@@ -1,9 +1,9 @@
 internal import FluentSyntax
 
 extension TimePattern {
-    /// Appends a time as the clock of a zone shows it, or without one that of UTC.
+    /// Appends a local time of the zone of `clock`, or of UTC if that is nil.
     ///
-    /// `day` is its day, counted from 1970-01-01 on the same clock.
+    /// `day` is the time's local day, counted from 1970-01-01.
     func append(_ time: CalendarTime, day: Int64, clock: ZoneClock?, to buffer: inout ByteBuffer) {
         for field in self.fields {
             switch field {
@@ -49,6 +49,8 @@ extension ByteBuffer {
         NumberText.append(magnitude: UInt64(number), to: &self)
     }
 
+    /// Appends a fraction of a second.
+    ///
     /// Digits below a millisecond are zeros.
     fileprivate mutating func append(milliseconds: Int, digits count: Int) {
         self.append(milliseconds / (count == 1 ? 100 : count == 2 ? 10 : 1), digits: min(count, 3))
@@ -59,7 +61,9 @@ extension ByteBuffer {
         for byte in name.utf8.prefix(isFull ? .max : 3) { self.append(byte) }
     }
 
-    /// Seconds are written if the offset has any, because the text would otherwise mean a different time.
+    /// Appends a UTC offset.
+    ///
+    /// Seconds are included if the offset has any, because the text would otherwise denote a different time.
     fileprivate mutating func append(offset: Int, hasMinutes: Bool, hasColon: Bool) {
         self.append(UInt8(ascii: offset < 0 ? "-" : "+"))
         let minutes = abs(offset) / 60

@@ -1,15 +1,19 @@
-/// What a text says about a moment.
+/// The result of parsing a time, before its zone is resolved.
 struct TimeReading {
-    /// What the clock shows, in milliseconds since it showed the beginning of 1970.
+    /// The local time, in milliseconds since the local start of 1970.
     var local: Int64
-    /// By how many seconds the clock is ahead of UTC; nil where the text doesn't say.
+    /// The offset from UTC in seconds, or nil if the text has none.
     var offset: Int?
-    /// The abbreviation of a zone, such as `PST`; it applies only if there is no offset.
+    /// The abbreviation of a zone, such as `PST`.
+    ///
+    /// It applies only if there is no offset.
     var abbreviation: TimeWord?
-    /// Whether it was the 61st second of a minute: it counts as the first of the next.
+    /// Whether the time was a leap second, which is treated as the first second of the next minute.
     var isLeapSecond = false
 
-    /// Milliseconds since 1970, UTC; `zone` is where the clock is if the text doesn't say, otherwise at UTC.
+    /// Returns the milliseconds since 1970 in UTC.
+    ///
+    /// If the text names no zone, `zone` applies, or UTC if that is nil.
     func moment(in zone: ZoneClock?) -> Int64? {
         let moment: Int64
         if let offset = self.offset {
@@ -20,13 +24,15 @@ struct TimeReading {
         } else {
             moment = zone?.moment(ofLocal: self.local) ?? self.local
         }
-        // Leap seconds are the last ones of a day, UTC.
+        // A leap second can only be the last second of a UTC day.
         let day = CalendarTime.millisecondsPerDay
         if self.isLeapSecond, (moment % day + day) % day >= 1_000 { return nil }
         return moment
     }
 
-    /// The zone decides first, because `PST` is eight hours ahead of UTC in Manila and eight behind in California.
+    /// Resolves an abbreviation.
+    ///
+    /// The given zone takes precedence, because `PST` is UTC+8 in Manila and UTC-8 in California.
     @inline(never)
     private func offset(of abbreviation: TimeWord, in zone: TimeZoneRules?) -> Int? {
         guard let zone else { return abbreviation.zoneOffset }
@@ -38,7 +44,7 @@ struct TimeReading {
     }
 }
 
-/// Reads parts of a time from a text.
+/// A cursor that reads the parts of a time from text.
 struct TimeCursor {
     let text: Bytes
     private(set) var offset = 0
@@ -49,19 +55,19 @@ struct TimeCursor {
 
     var isAtEnd: Bool { self.offset == self.text.count }
 
-    /// The next byte; 0 at the end.
+    /// The next byte, or 0 at the end.
     var next: UInt8 { self.offset < self.text.count ? self.text[self.offset] : 0 }
 
     var isAtDigit: Bool { self.next &- 0x30 < 10 }
 
-    /// How many digits come next.
+    /// The number of consecutive digits at the cursor.
     var digitCount: Int {
         var end = self.offset
         while end < self.text.count, self.text[end] &- 0x30 < 10 { end += 1 }
         return end - self.offset
     }
 
-    /// The byte that comes so much later; 0 behind the end.
+    /// Returns the byte `count` positions ahead, or 0 past the end.
     func byte(after count: Int) -> UInt8 {
         self.offset + count < self.text.count ? self.text[self.offset + count] : 0
     }
@@ -78,7 +84,7 @@ struct TimeCursor {
         while self.next == UInt8(ascii: " ") { self.offset += 1 }
     }
 
-    /// A number of exactly so many digits.
+    /// Reads a number of exactly `count` digits.
     @inline(__always)
     mutating func digits(_ count: Int, into number: inout Int) -> Bool {
         guard self.offset + count <= self.text.count else { return false }
@@ -93,18 +99,20 @@ struct TimeCursor {
         return true
     }
 
-    /// One digit, or two.
+    /// Reads a number of one or two digits.
     mutating func oneOrTwoDigits(into number: inout Int) -> Bool {
         self.digits(2, into: &number) || self.digits(1, into: &number)
     }
 
-    /// A fraction of a unit of so many milliseconds, as long as it likes; what is less than one is dropped.
+    /// Reads a fraction, with any number of digits, of a unit of `unit` milliseconds.
+    ///
+    /// The result is truncated to whole milliseconds.
     mutating func fraction(of unit: Int, into milliseconds: inout Int) -> Bool {
         guard self.isAtDigit else { return false }
         var numerator = 0
         var denominator = 1
         while self.isAtDigit {
-            // More than twelve digits say nothing about a millisecond of an hour.
+            // Digits after the twelfth are too small to matter, even in a fraction of an hour.
             if denominator < 1_000_000_000_000 {
                 numerator = numerator * 10 + Int(self.next - 0x30)
                 denominator *= 10
@@ -115,7 +123,9 @@ struct TimeCursor {
         return true
     }
 
-    /// ASCII letters, in small ones; nil where there are none, or more than any name has.
+    /// Reads a word of ASCII letters and lowercases it.
+    ///
+    /// Returns nil if there is none, or if it is longer than any name.
     mutating func word() -> TimeWord? {
         var word = TimeWord()
         while (0x61...0x7A).contains(self.next | 0x20) {
@@ -125,7 +135,7 @@ struct TimeCursor {
         return word.count > 0 ? word : nil
     }
 
-    /// `+hh`, `+hhmm` or `+hh:mm`, and as many seconds as old clocks had.
+    /// Reads `+hh`, `+hhmm` or `+hh:mm`, optionally followed by the seconds that historical offsets have.
     mutating func zoneOffset(into seconds: inout Int?) -> Bool {
         let isNegative = self.take(UInt8(ascii: "-"))
         guard isNegative || self.take(UInt8(ascii: "+")) else { return false }
@@ -143,7 +153,9 @@ struct TimeCursor {
     }
 }
 
-/// The name of a month, a day or a zone, in small letters: up to 15 of them in two words, so that none is allocated.
+/// The lowercase name of a month, weekday or zone.
+///
+/// Up to 15 letters are packed into two integers, to avoid allocation.
 struct TimeWord: Hashable {
     private var high: UInt64 = 0
     private var low: UInt64 = 0
@@ -163,7 +175,7 @@ struct TimeWord: Hashable {
         return true
     }
 
-    /// Its place among names, of which it is the whole or the first three letters.
+    /// Returns the index of the name that this word matches, in full or as its first three letters.
     func place(in names: [(short: TimeWord, full: TimeWord)]) -> Int? {
         names.firstIndex { $0.short == self || $0.full == self }
     }
@@ -180,13 +192,17 @@ struct TimeWord: Hashable {
     private static let universalNames = ["z", "utc", "gmt", "ut"].map { TimeWord($0) }
     private static let timeModifiers = ["am", "pm", "bc", "bce"].map { TimeWord($0) }
 
-    /// Whether it means UTC in every zone.
+    /// Whether the word means UTC in every zone.
     var isUniversal: Bool { Self.universalNames.contains(self) }
 
-    /// False for words that change the meaning of a time, and so must not be skipped as the name of a zone.
+    /// Whether the word can be a zone name.
+    ///
+    /// Words that change the meaning of a time must not be skipped as zone names.
     var mayBeZone: Bool { !Self.timeModifiers.contains(self) }
 
-    /// Seconds ahead of UTC, in the usual meaning of an abbreviation; CST and IST, for instance, have none.
+    /// The usual offset of an abbreviation from UTC, in seconds.
+    ///
+    /// It is nil for ambiguous ones such as CST and IST.
     var zoneOffset: Int? {
         if self == Self.zulu { return 0 }
         guard self.count >= 2, let hours = Self.zoneHours.first(where: { $0.name == self })?.hours else { return nil }

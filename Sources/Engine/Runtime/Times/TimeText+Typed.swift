@@ -1,6 +1,6 @@
-/// Dates that begin with their year, as people and spreadsheets type them.
+/// The parsing of year-first dates in the loose forms that users and spreadsheets write.
 extension TimeText {
-    /// `2024-2-9 9:05`, `2024/2/9 2:30 PM`, and `2024:02:29 12:30:00` of cameras.
+    /// Parses forms such as `2024-2-9 9:05`, `2024/2/9 2:30 PM`, and `2024:02:29 12:30:00` as cameras write it.
     mutating func typed() -> TimeReading? {
         var date = CalendarTime()
         guard self.cursor.digits(4, into: &date.year) else { return nil }
@@ -11,7 +11,7 @@ extension TimeText {
             date.day <= CalendarTime.dayCount(date.year, date.month)
         else { return nil }
         let midnight = CalendarTime.days(date.year, date.month, date.day) * CalendarTime.millisecondsPerDay
-        // A camera always says the time too, and without it that could be anything.
+        // Cameras always include the time. Without one, text with colons need not be a date.
         if self.cursor.isAtEnd { return separator == UInt8(ascii: ":") ? nil : TimeReading(local: midnight) }
         guard self.cursor.take(UInt8(ascii: " ")) || self.cursor.take(UInt8(ascii: "T")) else { return nil }
         self.cursor.skipSpaces()
@@ -27,7 +27,7 @@ extension TimeText {
         return self.reading(local: midnight + Int64(time))
     }
 
-    /// A time of day whose hour may have one digit.
+    /// Reads a time of day whose hour may have one digit.
     private mutating func typedTime() -> Int? {
         guard self.cursor.digitCount == 1 else { return self.timeOfDay() }
         var (hour, minute, second, fraction) = (0, 0, 0, 0)
@@ -45,7 +45,7 @@ extension TimeText {
         return ((hour * 60 + minute) * 60 + second) * 1_000 + fraction
     }
 
-    /// ` m=+0.000012`: Go's clock of the process, behind a time whose offset is known.
+    /// Skips Go's monotonic clock reading, such as ` m=+0.000012`, after a time with a known offset.
     mutating func processClock() -> Bool {
         guard self.offset != nil, self.cursor.take(UInt8(ascii: "m")), self.cursor.take(UInt8(ascii: "=")) else {
             return false

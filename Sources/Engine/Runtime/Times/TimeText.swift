@@ -1,23 +1,26 @@
-/// Times as programs write them where nobody has told how: all that mean one moment, whoever reads them.
+/// A parser for times without a pattern, which accepts the common formats that are unambiguous.
 ///
-/// A date of numbers begins with its year: `01/02/2024` is another day for Americans, and isn't read.
+/// A numeric date must start with its year. `01/02/2024` is rejected, because it denotes different days in different
+/// countries.
 struct TimeText {
     var cursor: TimeCursor
     private(set) var offset: Int?
     private var abbreviation: TimeWord?
     private var isLeapSecond = false
     private var hasZoneName = false
-    /// Behind `GMT`, of which `GMT+0100` is made.
+    /// Whether an offset may still follow, as it may after the `GMT` of `GMT+0100`.
     private var mayHaveOffset = true
 
-    /// No time is longer, whatever a comment says about its zone.
+    /// The maximum length of a time, including any comment about its zone.
     private static let byteLimit = 128
 
     private init(_ text: Bytes) {
         self.cursor = TimeCursor(text)
     }
 
-    /// Nil where the text isn't a time, or names one that doesn't exist.
+    /// Parses a time.
+    ///
+    /// Returns nil if the text is not a time, or denotes one that does not exist.
     static func reading(of text: Bytes) -> TimeReading? {
         guard text.count <= self.byteLimit else { return nil }
         let text = text.trimmed
@@ -25,13 +28,13 @@ struct TimeText {
         if let reading = reader.numbers() { return reading }
         reader = TimeText(text)
         if let reading = reader.typed() { return reading }
-        // Only dates with the name of a month are left, and they have a letter among the first bytes.
+        // Only dates with a month name remain, and they have a letter among their first bytes.
         guard (0..<min(text.count, 6)).contains(where: { (0x61...0x7A).contains(text[$0] | 0x20) }) else { return nil }
         reader = TimeText(text)
         return reader.names()
     }
 
-    /// Combines a local time with what has been read about its zone.
+    /// Combines a local time with the zone information that has been read.
     @inline(__always)
     func reading(local: Int64) -> TimeReading {
         TimeReading(local: local, offset: self.offset, abbreviation: self.abbreviation, isLeapSecond: self.isLeapSecond)
@@ -39,7 +42,7 @@ struct TimeText {
 
     // MARK: Numbers
 
-    /// ISO 8601 and what is like it.
+    /// Parses ISO 8601 and similar formats.
     private mutating func numbers() -> TimeReading? {
         guard let day = self.day() else { return nil }
         let midnight = day * CalendarTime.millisecondsPerDay
@@ -57,7 +60,7 @@ struct TimeText {
         return self.reading(local: midnight + Int64(time))
     }
 
-    /// A date, in days since 1970.
+    /// Reads a date and returns it in days since 1970.
     @inline(__always)
     private mutating func day() -> Int64? {
         var date = CalendarTime()
@@ -69,7 +72,7 @@ struct TimeText {
                 self.cursor.digits(2, into: &date.day)
             else { return separator == UInt8(ascii: "-") ? self.rareDay(date.year) : nil }
         } else {
-            // The basic format; with 14 digits the time follows as it is.
+            // This is the basic format. With 14 digits, the time follows without a separator.
             let count = self.cursor.digitCount
             guard count == 4 || count == 10, self.cursor.digits(2, into: &date.month),
                 self.cursor.digits(2, into: &date.day)
@@ -80,7 +83,7 @@ struct TimeText {
         return CalendarTime.days(date.year, date.month, date.day)
     }
 
-    /// What is behind the year of a week date, `2024-W09-4`, or an ordinal date, `2024-060`.
+    /// Reads a week date, such as `2024-W09-4`, or an ordinal date, such as `2024-060`.
     @inline(never)
     private mutating func rareDay(_ year: Int) -> Int64? {
         self.cursor = TimeCursor(self.cursor.text)
@@ -92,14 +95,14 @@ struct TimeText {
             guard self.cursor.digits(2, into: &week), !isExtended || self.cursor.take(UInt8(ascii: "-")),
                 self.cursor.digits(1, into: &weekday), (1...7).contains(weekday)
             else { return nil }
-            // 4 January lies in the first week, and weeks begin on Monday.
+            // 4 January is always in the first week, and weeks start on Monday.
             let fourth = CalendarTime.days(year, 1, 4)
             let first = fourth - (fourth + 3) % 7 - ((fourth + 3) % 7 < 0 ? 7 : 0)
             let monday = first + Int64(week - 1) * 7
             let isOfYear = monday + 3 >= CalendarTime.days(year, 1, 1) && monday + 3 <= CalendarTime.days(year, 12, 31)
             return isOfYear ? monday + Int64(weekday - 1) : nil
         }
-        // Seven digits alone are rather a number.
+        // Seven digits on their own are more likely to be a number.
         guard self.cursor.digitCount == 3, isExtended || self.cursor.byte(after: 3) | 0x20 == UInt8(ascii: "t"),
             self.cursor.digits(3, into: &number), number >= 1, number <= (CalendarTime.isLeapYear(year) ? 366 : 365)
         else { return nil }
@@ -108,7 +111,7 @@ struct TimeText {
 
     // MARK: Time of day
 
-    /// Milliseconds since midnight, with colons or without, and as exact as it is written.
+    /// Reads a time of day, with or without colons and at any precision, and returns the milliseconds since midnight.
     ///
     /// Only ISO 8601 has fractions of hours and minutes. Elsewhere, `12.30` is more likely to mean 12:30 than 12:18.
     @inline(__always)
@@ -137,7 +140,8 @@ struct TimeText {
         return time
     }
 
-    /// Whatever may follow a time of day: `Z`, `+01:00`, ` UTC`, ` +0100 (CET)`, `+01:00[Europe/Berlin]`, or nothing.
+    /// Reads the optional zone after a time of day, such as `Z`, `+01:00`, ` UTC`, ` +0100 (CET)` or
+    /// `+01:00[Europe/Berlin]`.
     @inline(__always)
     mutating func zone() -> Bool {
         if self.cursor.isAtEnd { return true }
@@ -166,7 +170,7 @@ struct TimeText {
         return true
     }
 
-    /// A number, also behind `GMT`.
+    /// Reads a numeric offset, which may follow `GMT`.
     private mutating func zoneOffset() -> Bool {
         guard self.mayHaveOffset else { return false }
         self.mayHaveOffset = false
@@ -176,14 +180,14 @@ struct TimeText {
     private mutating func zoneName(_ name: TimeWord) -> Bool {
         guard !self.hasZoneName, name.mayBeZone else { return false }
         self.hasZoneName = true
-        // Behind a number it is for people, and may be the name of any zone.
+        // After a numeric offset, the name is only informative and may be that of any zone.
         if self.offset != nil { return true }
         if name.isUniversal { self.offset = 0 } else { self.abbreviation = name }
         self.mayHaveOffset = self.offset == 0 && name.count > 1
         return true
     }
 
-    /// What is said of a zone whose offset is known.
+    /// Skips a comment about a zone whose offset is already known.
     private mutating func comment(until end: UInt8) -> Bool {
         guard self.hasZoneName || self.offset != nil else { return false }
         while !self.cursor.isAtEnd {
@@ -195,10 +199,10 @@ struct TimeText {
     }
 }
 
-// MARK: Names of months
+// MARK: Month names
 
 extension TimeText {
-    /// The parts of a date that has the name of its month, which may stand in any order.
+    /// The parts of a date with a month name, which may appear in any order.
     private struct NamedDate {
         var year: Int?
         var month: Int?
@@ -207,10 +211,10 @@ extension TimeText {
         var time: Int?
     }
 
-    /// Mail, HTTP, web servers, `date`, git and C's `ctime`.
+    /// Parses the formats of email, HTTP, web servers, `date`, git and C's `ctime`.
     private mutating func names() -> TimeReading? {
         var date = NamedDate()
-        // Web servers put it in brackets.
+        // Web servers put the time in brackets.
         let isBracketed = self.cursor.take(UInt8(ascii: "["))
         while !self.cursor.isAtEnd {
             let byte = self.cursor.next
@@ -248,12 +252,12 @@ extension TimeText {
         if count == 4 {
             guard date.year == nil else { return false }
             date.year = number
-            // Web servers have a colon before the time.
+            // Web servers write a colon before the time.
             if date.time == nil, self.cursor.next == UInt8(ascii: ":") { return self.cursor.take(UInt8(ascii: ":")) }
         } else if date.day == nil {
             date.day = number
         } else {
-            // `Thursday, 29-Feb-24`: old HTTP. Without the weekday nobody knows which number is the year.
+            // Old HTTP uses `Thursday, 29-Feb-24`. Without the weekday, it is unclear which number is the year.
             guard date.year == nil, date.weekday != nil, date.month != nil, count == 2 else { return false }
             date.year = CalendarTime.fullYear(number)
         }
@@ -290,6 +294,6 @@ extension TimeText {
 }
 
 extension CalendarTime {
-    /// Of two digits, as POSIX has them: 1969 to 2068.
+    /// Expands a two-digit year to the range 1969 to 2068, as POSIX does.
     static func fullYear(_ number: Int) -> Int { number < 69 ? 2_000 + number : 1_900 + number }
 }

@@ -1,8 +1,8 @@
-/// Reads the bytes of a TZif file: every length is held against what is there before it is used.
+/// A reader for TZif files, which checks every length against the available bytes before using it.
 struct TimeZoneReader {
     typealias Problem = TimeZoneRules.Problem
 
-    /// How much of what a block has.
+    /// The header of a data block, which gives the number of entries of each kind.
     struct Header {
         let version: Int
         let universalCount: Int
@@ -12,7 +12,7 @@ struct TimeZoneReader {
         let typeCount: Int
         let nameByteCount: Int
 
-        /// Of the block behind it.
+        /// Returns the size of the data block that follows the header.
         func byteCount(timeBytes: Int) -> Int {
             self.changeCount * (timeBytes + 1) + self.typeCount * 6 + self.nameByteCount
                 + self.leapCount * (timeBytes + 4) + self.standardCount + self.universalCount
@@ -57,7 +57,7 @@ struct TimeZoneReader {
         self.position += count
     }
 
-    /// The changes, and what holds before, between and behind them.
+    /// Reads the transitions, and the clock types that apply before, between and after them.
     mutating func table(
         _ header: Header
     ) throws(Problem) -> (changes: [Int64], types: [TimeZoneRules.ClockType]) {
@@ -85,14 +85,16 @@ struct TimeZoneReader {
             guard type < known.count, change > changes.last ?? .min, change < TimeZoneRules.end else {
                 throw Self.damaged
             }
-            // The first of some files is the beginning of all time.
+            // In some files, the first transition represents the beginning of time.
             changes.append(max(change, TimeZoneRules.beginning))
             types.append(known[type])
         }
         return (changes, types)
     }
 
-    /// The rule at the end, between two line ends; nil where there is none.
+    /// Reads the rule between the two newlines at the end of the file.
+    ///
+    /// Returns nil if it is empty.
     mutating func rule() throws(Problem) -> YearlyClockRule? {
         guard self.position < self.data.count, self.data[self.position] == 0x0A else { throw Self.damaged }
         let text = self.data[(self.position + 1)...].prefix { $0 != 0x0A }
@@ -102,7 +104,7 @@ struct TimeZoneReader {
         return rule
     }
 
-    /// Big endian, with its sign.
+    /// Returns a signed big-endian integer.
     private func number(bytes count: Int, at start: Int) -> Int64 {
         var number: UInt64 = self.data[start] & 0x80 == 0 ? 0 : .max
         for byte in self.data[start..<(start + count)] { number = number << 8 | UInt64(byte) }

@@ -1,52 +1,58 @@
-/// What the clocks of a place showed and will show, as `/usr/share/zoneinfo` has it.
+/// The past and future UTC offsets of a time zone, as recorded in `/usr/share/zoneinfo`.
 ///
 /// Source: RFC 8536, "The Time Zone Information Format (TZif)".
 package struct TimeZoneRules: Hashable, Sendable {
-    /// What holds from one change to the next.
+    /// The offset and abbreviation that apply from one transition to the next.
     struct ClockType: Hashable, Sendable {
-        /// Seconds ahead of UTC.
+        /// The offset from UTC in seconds.
         let offset: Int
         let abbreviation: String
     }
 
-    /// A time between two changes, in seconds since 1970, and what holds in it.
+    /// The interval between two transitions, in seconds since 1970, and the clock type that applies in it.
     struct Period: Hashable, Sendable {
         var start: Int64
-        /// The first second that isn't in it.
+        /// The first second after the period.
         var end: Int64
         var type: ClockType
     }
 
-    /// What isn't a file of rules, as far as it can be read.
+    /// An error in reading a time zone file.
     package struct Problem: Error, Hashable, Sendable {
         package let message: String
     }
 
     package let name: String
     private var changes: [Int64] = []
-    /// One more than ``changes``: the first holds before all of them.
+    /// The clock types.
+    ///
+    /// There is one more than in ``changes``, and the first applies before all transitions.
     private var types: [ClockType] = []
-    /// What holds behind the last change.
+    /// The rule that applies after the last transition.
     private var rule: YearlyClockRule?
 
-    /// The largest file has less than 4 KiB.
+    /// The maximum size of a file.
+    ///
+    /// The largest real file is smaller than 4 KiB.
     package static let byteLimit = 64 << 10
 
-    /// Before and behind all times, and in milliseconds still a number of 64 bits.
+    /// The bounds of all times.
+    ///
+    /// They still fit in 64 bits when converted to milliseconds.
     static let beginning: Int64 = -(1 << 50)
     static let end: Int64 = 1 << 50
 
-    /// A zone whose clocks never change.
+    /// Creates a zone with a fixed offset.
     package init(name: String, offset: Int) {
         self.name = name
         self.types = [ClockType(offset: offset, abbreviation: name)]
     }
 
-    /// Reads the bytes of a file.
+    /// Parses the contents of a TZif file.
     package init(name: String, data: [UInt8]) throws(Problem) {
         self.name = name
         var reader = TimeZoneReader(data)
-        // Times of 32 bits come first, and are there for old programs.
+        // Skip the block of 32-bit times, which comes first and exists for old programs.
         let short = try reader.header()
         guard short.version >= 2 else {
             throw Problem(message: "it is of version 1, which ends in 2038; install a newer tzdata")
@@ -60,7 +66,7 @@ package struct TimeZoneRules: Hashable, Sendable {
         self.rule = try reader.rule()
     }
 
-    /// The period that a time lies in.
+    /// Returns the period that contains a time.
     func period(at second: Int64) -> Period {
         guard let last = self.changes.last, second < last else {
             let start = self.changes.last ?? Self.beginning
@@ -79,13 +85,13 @@ package struct TimeZoneRules: Hashable, Sendable {
         )
     }
 
-    /// The second that a time in milliseconds lies in.
+    /// Converts milliseconds to seconds, rounding down.
     static func second(of milliseconds: Int64) -> Int64 {
         let rest = milliseconds % 1_000
         return (milliseconds - (rest < 0 ? rest + 1_000 : rest)) / 1_000
     }
 
-    /// The offset of the period with this abbreviation that is nearest to a local time, within a year of it.
+    /// Returns the offset of the period with this abbreviation that is nearest to a local time, within a year of it.
     ///
     /// The offset of an abbreviation can change: `MSK` was four hours ahead of UTC from 2011 to 2014.
     func offset(of abbreviation: TimeWord, nearLocal local: Int64) -> Int? {
@@ -109,16 +115,18 @@ package struct TimeZoneRules: Hashable, Sendable {
         return nearest?.offset
     }
 
-    /// More periods than any zone has had in two years.
+    /// The maximum number of periods to search, which is more than any zone has had in two years.
     private static let searchedPeriodLimit = 32
 
-    /// Whether the zone has ever used an abbreviation for a different offset.
+    /// Returns whether the zone has ever used an abbreviation for a different offset.
     func uses(_ abbreviation: TimeWord, forOtherOffsetThan offset: Int) -> Bool {
         self.types.contains { $0.offset != offset && TimeWord($0.abbreviation) == abbreviation }
     }
 }
 
-/// A zone's rules, and what held at the time that was asked for last: the next one is mostly near.
+/// A zone's rules, with a cache of the most recently used period.
+///
+/// Successive times are usually close together.
 package struct ZoneClock: Sendable {
     package let rules: TimeZoneRules
     private var period: TimeZoneRules.Period
@@ -128,12 +136,12 @@ package struct ZoneClock: Sendable {
         self.period = rules.period(at: 0)
     }
 
-    /// Seconds ahead of UTC, at the time that ``set(to:)`` was called with last.
+    /// The offset from UTC in seconds at the time last passed to ``set(to:)``.
     var offset: Int { self.period.type.offset }
 
     var abbreviation: String { self.period.type.abbreviation }
 
-    /// Moves to a time in milliseconds since 1970, and gives what the clock shows then, in the same unit.
+    /// Moves to a time in milliseconds since 1970, and returns the local time in the same unit.
     @inline(__always)
     package mutating func set(to milliseconds: Int64) -> Int64 {
         let second = TimeZoneRules.second(of: milliseconds)
@@ -141,9 +149,11 @@ package struct ZoneClock: Sendable {
         return milliseconds + Int64(self.period.type.offset) * 1_000
     }
 
-    /// The first time at which the clock shows `local`; where it skips that, the time as far behind the change.
+    /// Returns the first instant with the local time `local`.
+    ///
+    /// A time that a transition skips is moved forward by the length of the gap.
     package func moment(ofLocal local: Int64) -> Int64 {
-        // No clock is further from UTC than 26 hours.
+        // No zone is more than 26 hours from UTC.
         var period = self.rules.period(at: TimeZoneRules.second(of: local) - 93_600)
         var before = period.type.offset
         for _ in 0..<Self.changesNearby {
@@ -160,7 +170,7 @@ package struct ZoneClock: Sendable {
     /// The start of the period that contains the time last passed to ``set(to:)``, in milliseconds.
     var periodStart: Int64 { self.period.start * 1_000 }
 
-    /// Like ``moment(ofLocal:)``, but a repeated time keeps the current offset if it can.
+    /// Converts a local time like ``moment(ofLocal:)``, but a repeated time keeps the current offset if possible.
     func moment(ofLocalKeepingOffset local: Int64) -> Int64 {
         let moment = local - Int64(self.offset) * 1_000
         let second = TimeZoneRules.second(of: moment)
@@ -168,13 +178,13 @@ package struct ZoneClock: Sendable {
         return self.rules.period(at: second).type.offset == self.offset ? moment : self.moment(ofLocal: local)
     }
 
-    /// The first time at which the clock shows `local` or a later time.
+    /// Returns the first instant at which the local time is `local` or later.
     func firstMoment(reaching local: Int64) -> Int64 {
         let moment = self.moment(ofLocal: local)
         let period = self.rules.period(at: TimeZoneRules.second(of: moment))
         return moment + Int64(period.type.offset) * 1_000 == local ? moment : period.start * 1_000
     }
 
-    /// More than any clock has been changed within two days.
+    /// The maximum number of transitions to search, which is more than any zone has had in two days.
     private static let changesNearby = 8
 }

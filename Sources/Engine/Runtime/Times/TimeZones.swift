@@ -1,6 +1,8 @@
-/// The time zones that a program names, with their rules: the same wherever its jobs run.
+/// The time zones that a program names, with their rules, so that its jobs use the same rules on every node.
 package struct TimeZones: Hashable, Sendable {
-    /// The bytes that the rules were read from, by the name of the zone: how they travel.
+    /// The file contents from which the rules were read, by zone name.
+    ///
+    /// They are sent to other nodes in this form.
     package private(set) var data: [String: [UInt8]] = [:]
     private var rules: [String: TimeZoneRules] = [:]
 
@@ -10,7 +12,9 @@ package struct TimeZones: Hashable, Sendable {
 
     package init() {}
 
-    /// Leaves out what can't be read: whoever loads them says so.
+    /// Parses the zones.
+    ///
+    /// Unreadable ones are skipped, because the code that loads them reports the error.
     package init(data: [String: [UInt8]]) {
         for (name, bytes) in data {
             guard let rules = try? TimeZoneRules(name: name, data: bytes) else { continue }
@@ -19,12 +23,14 @@ package struct TimeZones: Hashable, Sendable {
         }
     }
 
-    /// The rules of a zone; also of `UTC` and of offsets such as `+01:00`, which everybody knows.
+    /// Returns the rules of a zone.
+    ///
+    /// `UTC` and offsets such as `+01:00` are always available.
     package func rules(named name: String) -> TimeZoneRules? {
         self.rules[name] ?? Self.offset(of: name).map { TimeZoneRules(name: name, offset: $0) }
     }
 
-    /// Seconds ahead of UTC, for names that say them.
+    /// Returns the offset from UTC in seconds, for a name that is an offset or denotes UTC.
     package static func offset(of name: String) -> Int? {
         if ["UTC", "GMT", "Z", "Etc/UTC", "Etc/GMT"].contains(name) { return 0 }
         var offset: Int?

@@ -1,18 +1,20 @@
-/// When clocks change every year, as POSIX writes it: `CET-1CEST,M3.5.0,M10.5.0/3`.
+/// A yearly daylight saving rule in POSIX notation, such as `CET-1CEST,M3.5.0,M10.5.0/3`.
 struct YearlyClockRule: Hashable, Sendable {
-    /// A day of the year and a time on the clock that is about to change.
+    /// The day of the year on which a transition occurs.
     private enum Day: Hashable, Sendable {
-        /// The week is 1 to 5, the last one; the weekday 0 for Sunday.
+        /// A weekday in a month.
+        ///
+        /// The week is 1 to 5, with 5 for the last, and the weekday is 0 for Sunday.
         case weekday(month: Int, week: Int, weekday: Int)
-        /// From 0; 29 February counts.
+        /// A zero-based day of the year, including 29 February.
         case ofYear(Int)
-        /// From 1; 29 February doesn't count.
+        /// A one-based day of the year, excluding 29 February.
         case withoutLeapDay(Int)
     }
 
     private struct Change: Hashable, Sendable {
         let day: Day
-        /// Seconds from midnight, of which there may be more than a day has.
+        /// The local time in seconds after midnight, which may exceed one day.
         let time: Int
     }
 
@@ -22,7 +24,7 @@ struct YearlyClockRule: Hashable, Sendable {
         let to: Change
     }
 
-    /// Clocks are less than so many seconds from UTC.
+    /// An exclusive upper bound on the offset from UTC, in seconds.
     static let offsetLimit = 26 * 3_600
 
     private let standard: TimeZoneRules.ClockType
@@ -30,7 +32,9 @@ struct YearlyClockRule: Hashable, Sendable {
 
     // MARK: Periods
 
-    /// The period that a time lies in; what is before `start` isn't the rule's.
+    /// Returns the period that contains a time.
+    ///
+    /// The rule applies only from `start` on.
     func period(at second: Int64, from start: Int64) -> TimeZoneRules.Period {
         let end = TimeZoneRules.end
         var period = TimeZoneRules.Period(start: start, end: end, type: self.standard)
@@ -52,7 +56,7 @@ struct YearlyClockRule: Hashable, Sendable {
     }
 
     private static func year(of second: Int64) -> Int {
-        // Wrong by one at the ends of a year: the neighbours are looked at anyway.
+        // The result may be off by one near the end of a year, but the caller also checks the adjacent years.
         1_970 + Int(second / 31_556_952)
     }
 
@@ -74,7 +78,7 @@ struct YearlyClockRule: Hashable, Sendable {
 
     // MARK: Reading
 
-    /// Nil where the text isn't such a rule.
+    /// Parses a rule, or returns nil if the text is not a valid rule.
     init?(_ text: [UInt8]) {
         var reader = RuleReader(rest: text[...])
         guard let name = reader.name(), let offset = reader.time(hourLimit: 24) else { return nil }
@@ -119,7 +123,7 @@ private struct RuleReader {
         return true
     }
 
-    /// Letters, or anything between angle brackets.
+    /// Reads a name, which consists of letters or of any text between angle brackets.
     mutating func name() -> String? {
         let name: ArraySlice<UInt8>
         if self.take("<") {
@@ -141,7 +145,7 @@ private struct RuleReader {
         return range.contains(number) ? number : nil
     }
 
-    /// Hours, and perhaps minutes and seconds, in seconds.
+    /// Reads hours with optional minutes and seconds, and returns the total in seconds.
     mutating func time(hourLimit: Int) -> Int? {
         let isNegative = self.take("-")
         if !isNegative { _ = self.take("+") }

@@ -1,6 +1,8 @@
-/// Values built in an arena; nil where its limit is reached.
+/// The creation of values in an arena.
+///
+/// Each function returns nil if the arena's limit is reached.
 extension Arena {
-    /// Room for so many values, which the caller fills before anything else sees them.
+    /// Allocates space for `count` values, which the caller must initialise before they are used.
     @inline(__always)
     package mutating func makeElements(_ count: Int) -> Elements? {
         guard let room = unsafe self.allocate(count &* MemoryLayout<Value>.stride) else { return nil }

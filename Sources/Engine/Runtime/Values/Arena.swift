@@ -1,34 +1,45 @@
-/// Memory for the values that one evaluation builds, given back all at once.
+/// A memory region for the values that one evaluation builds, which are all freed together.
 ///
-/// Allocation bumps a pointer through chunks; ``reset()`` keeps the first chunk for the next record.
+/// Allocation bumps a pointer through chunks. ``reset()`` keeps the first chunk for the next record.
 @safe
 package struct Arena: ~Copyable {
-    /// Bytes handed out since the last reset.
+    /// The number of bytes allocated since the last reset.
     package private(set) var usedBytes = 0
 
-    /// Allocation beyond this fails; the machine turns that into its memory limit error.
+    /// The limit above which allocation fails.
+    ///
+    /// The machine reports that as its memory limit error.
     package let limitBytes: Int
 
     private var chunks: [UnsafeMutableRawBufferPointer]
     private var cursor: UnsafeMutableRawPointer
     private var end: UnsafeMutableRawPointer
-    /// Where the last allocation ends, before rounding: only there can it be extended.
+    /// The end of the last allocation, before rounding.
+    ///
+    /// Only that allocation can be extended.
     private var lastEnd: UnsafeMutableRawPointer?
 
-    /// What ``pin()`` keeps in its place: chunks from the first on, the last of them up to an address.
+    /// The extent of the memory that ``pin()`` has pinned: this number of leading chunks, the last of them up to
+    /// `pinnedEnd`.
     private var pinnedChunkCount = 0
     private var pinnedEnd: UnsafeMutableRawPointer
     private(set) var pinnedBytes = 0
-    /// Chunks of the arenas before this one in which something is pinned, until the next ``reset()``.
+    /// The chunks of earlier arenas that contain pinned values.
+    ///
+    /// They are kept until the next ``reset()``.
     private var keptChunks: [UnsafeMutableRawBufferPointer] = unsafe []
-    /// For tests: chunks that were left behind, overwritten, so that nothing new lies there for a while.
+    /// The freed chunks that have been overwritten for tests.
+    ///
+    /// They are retained for a while, so that their memory is not reused.
     private var spoiledChunks: [UnsafeMutableRawBufferPointer] = unsafe []
 
     package static let chunkBytesInitial = 16 << 10
     private static let chunkBytesMaximum = 4 << 20
     private static let spoiledChunkLimit = 64
 
-    /// `firstBytes`: Of the chunk that it has from the beginning, where most of them hold little.
+    /// Creates an arena whose first chunk has `firstBytes` bytes.
+    ///
+    /// Use a small size if most such arenas hold little.
     package init(limitBytes: Int, firstBytes: Int = Self.chunkBytesInitial) {
         self.limitBytes = limitBytes
         let first = UnsafeMutableRawBufferPointer.allocate(byteCount: firstBytes, alignment: 16)
@@ -49,7 +60,9 @@ package struct Arena: ~Copyable {
         for index in 0..<(unsafe chunks.count) { unsafe chunks[index].deallocate() }
     }
 
-    /// Room for `byteCount` bytes, aligned to 16, or nil beyond the limit.
+    /// Allocates `byteCount` bytes, aligned to 16.
+    ///
+    /// Returns nil if that would exceed the limit.
     @inline(__always)
     package mutating func allocate(_ byteCount: Int) -> UnsafeMutableRawPointer? {
         let rounded = (byteCount &+ 15) & ~15
@@ -63,8 +76,9 @@ package struct Arena: ~Copyable {
         return unsafe start
     }
 
-    /// Makes what was allocated last, and ends at `end`, longer by `byteCount` bytes; false where it wasn't the last, or
-    /// there is no room behind it.
+    /// Extends the allocation that ends at `end` by `byteCount` bytes.
+    ///
+    /// Returns false if it is not the last allocation or there is no space after it.
     package mutating func extend(_ end: UnsafeRawPointer, by byteCount: Int) -> Bool {
         guard let lastEnd = unsafe self.lastEnd, unsafe end == UnsafeRawPointer(lastEnd), byteCount >= 0 else {
             return false
@@ -78,7 +92,7 @@ package struct Arena: ~Copyable {
         return true
     }
 
-    /// Forgets everything; every value built here is gone.
+    /// Frees all values in the arena.
     @inline(__always)
     package mutating func reset() {
         if self.usedBytes > 0 { self.rewind() }
@@ -98,26 +112,26 @@ package struct Arena: ~Copyable {
         }
     }
 
-    // MARK: Collections
+    // MARK: Garbage collection
 
-    /// Keeps all that is here in its place until the next ``reset()``: a collection doesn't move it.
+    /// Pins all current values until the next ``reset()``, so that garbage collection does not move them.
     @inline(__always)
     mutating func pin() {
         unsafe self.pinnedChunkCount = self.chunks.count
         unsafe self.pinnedEnd = self.cursor
         self.pinnedBytes = self.usedBytes
-        // What is pinned mustn't grow into what isn't.
+        // A pinned allocation must not be extended into unpinned memory.
         unsafe self.lastEnd = nil
     }
 
-    /// Lets the next collection have everything but what earlier ones have kept.
+    /// Lets the next garbage collection move all values, except those in chunks that earlier collections kept.
     mutating func unpin() {
         self.pinnedChunkCount = 0
         unsafe self.pinnedEnd = self.chunks[0].baseAddress.unsafelyUnwrapped
         self.pinnedBytes = 0
     }
 
-    /// Whether an address lies in memory of this arena that a collection gives back.
+    /// Returns whether an address is in the part of this arena that garbage collection frees.
     func isCollected(_ address: UInt64) -> Bool {
         for index in max(self.pinnedChunkCount - 1, 0)..<(unsafe self.chunks.count) {
             let chunk = unsafe self.chunks[index]
@@ -128,18 +142,20 @@ package struct Arena: ~Copyable {
         return false
     }
 
-    /// An empty arena for what is alive of another, which may hold as much less as is pinned there.
+    /// Creates an empty arena to receive the live values of `old`.
+    ///
+    /// The bytes that are pinned in `old` are charged to its limit.
     init(collecting old: borrowing Arena) {
         self.init(limitBytes: old.limitBytes)
         self.usedBytes = old.pinnedBytes
     }
 
-    /// Takes over what is pinned in the arena that was collected, and gives the rest of its memory back.
+    /// Takes over the pinned chunks of the arena that was collected, and frees the rest of its memory.
     ///
-    /// `isSpoiled`: for tests, that rest is overwritten, so that whatever still points there shows.
+    /// Tests set `isSpoiled` to overwrite the freed memory, which exposes dangling pointers.
     mutating func replace(_ old: consuming Arena, isSpoiled: Bool) {
         var keptCount = old.pinnedChunkCount
-        // What was there when a call began may end where a chunk begins.
+        // The pinned region may end exactly where a chunk starts.
         if keptCount > 0, unsafe old.chunks[keptCount - 1].baseAddress == old.pinnedEnd { keptCount -= 1 }
         unsafe self.keptChunks = old.keptChunks
         unsafe self.keptChunks.append(contentsOf: old.chunks[..<keptCount])
@@ -165,7 +181,7 @@ package struct Arena: ~Copyable {
         }
     }
 
-    /// No tag of a value, and no text that anybody writes.
+    /// Overwrites memory with a byte that is neither a valid tag nor likely to occur in text.
     private static func spoil(_ memory: UnsafeMutableRawBufferPointer) {
         unsafe _ = memory.initializeMemory(as: UInt8.self, repeating: 0xA5)
     }

@@ -1,4 +1,4 @@
-/// Bytes that grow at the end: encoded values, rendered text.
+/// A growable byte buffer, used for encoded values and formatted text.
 @safe
 package struct ByteBuffer: ~Copyable {
     package private(set) var count = 0
@@ -14,7 +14,7 @@ package struct ByteBuffer: ~Copyable {
         unsafe self.start.deallocate()
     }
 
-    /// What was appended so far: valid until the next append.
+    /// The contents of the buffer, which are valid until the next append.
     @inline(__always)
     package var bytes: Bytes { unsafe Bytes(start: UnsafePointer(self.start), count: self.count) }
 
@@ -28,7 +28,7 @@ package struct ByteBuffer: ~Copyable {
         self.count = 0
     }
 
-    /// Forgets everything, and gives memory back that is more than `capacityLimit`.
+    /// Empties the buffer, and shrinks its capacity to at most `capacityLimit`.
     package mutating func removeAll(capacityLimit: Int) {
         self.count = 0
         guard self.capacity > capacityLimit else { return }
@@ -48,7 +48,7 @@ package struct ByteBuffer: ~Copyable {
         unsafe self.start.update(from: self.start + count, count: self.count)
     }
 
-    /// Makes room for so many more bytes.
+    /// Reserves capacity for `more` additional bytes.
     @inline(__always)
     package mutating func reserve(_ more: Int) {
         if self.count &+ more > self.capacity { self.grow(more) }
@@ -80,7 +80,7 @@ package struct ByteBuffer: ~Copyable {
         }
     }
 
-    /// Little endian, not aligned.
+    /// Appends an integer in little-endian order, without alignment.
     @inline(__always)
     package mutating func append<Number: FixedWidthInteger>(littleEndian number: Number) {
         let size = MemoryLayout<Number>.size
@@ -90,11 +90,13 @@ package struct ByteBuffer: ~Copyable {
         self.count &+= size
     }
 
-    /// Where the next byte belongs: as many may be written there as ``reserve(_:)`` made room for.
+    /// The address of the next byte.
+    ///
+    /// The caller may write there as many bytes as it has reserved with ``reserve(_:)``.
     @inline(__always)
     var end: UnsafeMutablePointer<UInt8> { unsafe self.start + self.count }
 
-    /// Takes what was written at ``end``, up to there.
+    /// Extends the buffer to include the bytes that were written at ``end``, up to the given address.
     @inline(__always)
     mutating func accept(upTo end: UnsafeMutablePointer<UInt8>) { self.count = unsafe end - self.start }
 

@@ -1,9 +1,9 @@
 internal import CKernels
 
-/// A set of byte values, in the form that wide comparisons use.
+/// A set of byte values, in the form that SIMD comparisons use.
 @safe
 package struct ByteClass: Sendable, Hashable {
-    /// Bit `b % 64` of word `b / 64`.
+    /// The bit set, in which byte `b` is bit `b % 64` of word `b / 64`.
     package private(set) var words: [UInt64]
 
     package init() {
@@ -15,7 +15,7 @@ package struct ByteClass: Sendable, Hashable {
         for byte in bytes { self.insert(byte) }
     }
 
-    /// `\s` as the language defines it: space, tab, newline, vertical tab, form feed, carriage return.
+    /// The class `\s` as the language defines it: space, tab, newline, vertical tab, form feed and carriage return.
     package static let whitespace = ByteClass([9, 10, 11, 12, 13, 32])
 
     package mutating func insert(_ byte: UInt8) {
@@ -34,7 +34,7 @@ package struct ByteClass: Sendable, Hashable {
 
     package var isEmpty: Bool { self.words.allSatisfy { $0 == 0 } }
 
-    /// What the C kernels look up.
+    /// The lookup table for the C kernels.
     var table: weir_byte_class {
         var table = weir_byte_class()
         unsafe withUnsafeMutableBytes(of: &table.member) { bytes in

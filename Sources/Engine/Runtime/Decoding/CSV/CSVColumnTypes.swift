@@ -9,13 +9,14 @@ struct CSVColumnTypes {
     private let isInferred: Bool
     private let hasInferredStyles: Bool
 
-    /// The columns that the program reads, or nil for all.
+    /// The columns that the program reads, or nil if it reads all of them.
     private let wanted: [CSVColumn]?
 
-    /// A suggested `:types` map lists at most this many columns.
+    /// The maximum number of columns in a suggested `:types` map.
     private static let suggestionLimit = 100
 
-    /// Gives each column the type that the program names, or else the one in `schema`, which also has the number styles.
+    /// Assigns each column the type that the program declares, or else its type in `schema`, which also supplies the
+    /// number styles.
     init(_ dialect: CSVDialect, names: [String], wanted: [CSVColumn]?, schema: TableSchema?, separator: UInt8) {
         if case .named(let named) = dialect.types {
             var types = names.map { _ in CSVCellType.string }
@@ -35,7 +36,9 @@ struct CSVColumnTypes {
         self.wanted = wanted
     }
 
-    /// The value of a cell, which is nil if it is empty and its column is not text.
+    /// Returns the typed value of a cell.
+    ///
+    /// An empty cell is nil unless its column is text.
     @inline(__always)
     func value(_ text: Value, column: Int) throws(CSVError) -> Value {
         guard column < self.types.count, self.types[column] != .string else { return text }
@@ -85,12 +88,12 @@ struct CSVColumnTypes {
         )
     }
 
-    /// Reads a long number, or a fraction that follows integers in input that could not be read ahead.
+    /// Parses a long number, or a fraction that follows integers in input that could not be scanned in advance.
     private func number(_ cell: Bytes, _ cellClass: CellClass, column: Int) -> Value? {
         guard cellClass.loss == .nothing else { return nil }
         var style = self.styles[column]
         if style == .plain, self.types[column] == .integer, self.separator == UInt8(ascii: ";") {
-            // Such files often have decimal commas, so only a cell that shows its own style is safe.
+            // Such files often use decimal commas, so only a cell whose style is unambiguous is safe.
             guard !cellClass.hasAmbiguousPoint else { return nil }
             style = cellClass.requiredStyle ?? style
         }
@@ -104,7 +107,7 @@ struct CSVColumnTypes {
 
     // MARK: Warnings
 
-    /// Warns about the columns that the program reads and whose types are in doubt.
+    /// Warns about the columns that the program reads and whose types are uncertain.
     func reportDoubts(of schema: TableSchema, to warnings: DataWarnings) {
         for (index, name) in self.names.enumerated() {
             guard let column = schema.columns[name], self.isWanted(name) else { continue }
@@ -148,21 +151,21 @@ struct CSVColumnTypes {
         self.wanted?.contains { CSVHeader.trimmed($0.name) == name } ?? true
     }
 
-    /// The option that changes the type of one column and keeps the types of the others.
+    /// Returns the option that changes the type of one column and keeps the types of the others.
     private func suggestion(_ column: Int, as type: CSVCellType) -> String {
         let others = self.names.indices.lazy.filter { index in
             index != column && self.types[index] != .string && self.isWanted(self.names[index])
         }
         let entries = [(column, type)] + others.prefix(Self.suggestionLimit).map { ($0, self.types[$0]) }
         let text = entries.map { "\(CSVHeader.literal(self.names[$0.0])) '\($0.1.rawValue)" }.joined(separator: " ")
-        // Named types guess the decimal separator for each file by itself.
+        // With declared types, the decimal separator is guessed separately for each file.
         let styles = Set(entries.filter { $0.1 != .string }.map { self.styles[$0.0] })
         return ":types {\(text)}" + (self.hasInferredStyles && styles == [.comma] ? " :decimal \",\"" : "")
     }
 }
 
 extension CSVCellType {
-    /// The value of a cell of a column for which the program names this type.
+    /// Parses a cell of a column for which the program declares this type.
     func value(of text: Bytes, _ style: CSVNumberStyle) -> Value? {
         switch self {
         case .string: Value(.string, text: text)

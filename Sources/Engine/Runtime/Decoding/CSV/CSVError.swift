@@ -1,27 +1,33 @@
 package import JobPlan
 
-/// Why bytes aren't records of a CSV dialect; offsets are those of the resource.
+/// An error in parsing CSV.
+///
+/// Offsets are relative to the start of the resource.
 package enum CSVError: Error, Hashable, Sendable {
-    /// Something else than a separator or a line's end behind a closing quote; whether a backslash is before that.
+    /// A closing quote is followed by something other than a separator or line terminator.
+    ///
+    /// `isEscaped` is set if a backslash precedes the quote.
     case textAfterQuote(offset: Int64, isEscaped: Bool)
-    /// The resource ends inside a quoted field of the record that begins there.
+    /// The resource ends inside a quoted field of the record that starts at `offset`.
     case unclosedQuote(offset: Int64)
-    /// A record has other fields than the header names, which may be in another line.
+    /// A record has a different number of fields from the header.
+    ///
+    /// `headerLine` is set if the real header seems to be on another line.
     case fieldCount(expected: Int, actual: Int, headerLine: Int?)
-    /// A record of several lines exceeds the limit.
+    /// A multi-line record exceeds the length limit.
     case recordTooLong(offset: Int64, limitBytes: Int)
     case lineTooLong(limitBytes: Int)
     /// The header lacks a column that the program reads.
     case missingColumn(String, names: [String], nearest: String?, likelySeparator: UInt8?)
-    /// A column that is to have a type isn't there.
+    /// A column for which a type is declared is not in the header.
     case untypedColumn(String, names: [String])
-    /// A carriage return at that place stands in a column's name: lines end in it, and others in newlines.
+    /// A column name contains a carriage return, because some lines end in a carriage return and others in a newline.
     case bareCarriageReturn(offset: Int64)
-    /// The names of a resource that is read in parts don't fit into its beginning.
+    /// The header of a resource that is read in parts does not fit in its first block.
     case headerTooLong(limitBytes: Int)
-    /// A cell doesn't have the type of its column, which may have been inferred from earlier records.
+    /// A cell does not have the type of its column, which may have been inferred from earlier records.
     case cell(String, column: String, type: CSVCellType, isInferred: Bool, advice: String)
-    /// Types can't be inferred of messages, which come one by one.
+    /// Types cannot be inferred for messages, because they arrive one at a time.
     case inferredMessage
     case outOfMemory
 }
@@ -63,7 +69,7 @@ extension CSVError: CustomStringConvertible {
 
     private static let quoteAdvice = "write :quote false if quotes are ordinary characters"
 
-    /// A separator as a program writes it.
+    /// Returns a separator as a string literal for use in a program.
     static func literal(_ separator: UInt8) -> String {
         separator == UInt8(ascii: "\t") ? "\"\\t\"" : "\"\(UnicodeScalar(separator))\""
     }
@@ -88,7 +94,9 @@ extension CSVError: CustomStringConvertible {
         return text + " If files may lack it, say what stands for it: (get row \(CSVHeader.literal(name)) nil)"
     }
 
-    /// More names than these are only counted.
+    /// The maximum number of names to list.
+    ///
+    /// Further names are only counted.
     private static let nameLimit = 20
     private static let nameCharacterLimit = 60
 

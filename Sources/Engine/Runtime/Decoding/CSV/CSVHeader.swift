@@ -5,7 +5,7 @@ internal import JobPlan
 package struct CSVColumn: Sendable {
     package let name: String
 
-    /// Whether resources without it are wrong.
+    /// Whether a resource that lacks the column is an error.
     package let isRequired: Bool
 
     package init(_ name: String, isRequired: Bool = true) {
@@ -16,8 +16,8 @@ package struct CSVColumn: Sendable {
 
 /// The names of a resource's columns.
 ///
-/// They are those of its header without blanks, also those that don't break lines, around them. A column without a name is called by its place, `column5`, and
-/// one whose name is taken by how many have it, `name_2`.
+/// They are taken from the header, with surrounding whitespace, including non-breaking spaces, removed. An unnamed
+/// column is named after its position, as in `column5`, and a duplicate name is numbered, as in `name_2`.
 struct CSVHeader {
     private(set) var names: [String] = []
 
@@ -27,7 +27,9 @@ struct CSVHeader {
         self.names = Self.distinct(Self.written(record, fields))
     }
 
-    /// Gives every column a name of its own; the first of one name keeps it.
+    /// Makes the column names unique.
+    ///
+    /// The first column with a given name keeps it.
     static func distinct(_ written: [String]) -> [String] {
         let reserved = Set(written)
         var taken: Set<String> = []
@@ -46,7 +48,7 @@ struct CSVHeader {
 
     static func positionalName(_ index: Int) -> String { "column\(index + 1)" }
 
-    /// A name as a program writes it: a keyword if it can be one, or else a string.
+    /// Returns a name as it is written in a program: a keyword if possible, and otherwise a string.
     static func literal(_ name: String) -> String {
         let isWord = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || $0 == "_" || $0 == "-") }
         if isWord, name.first?.isLetter == true { return ":\(name)" }
@@ -54,7 +56,7 @@ struct CSVHeader {
         return "\"\(name.unicodeScalars.map { escapes[$0] ?? String($0) }.joined())\""
     }
 
-    /// The names in a line as they are written.
+    /// Returns the names in a header line, without making them unique.
     static func names(in line: Bytes, _ syntax: CSVSyntax) -> Set<String> {
         var scanner = CSVScanner(syntax)
         var fields = CSVFieldList()
@@ -78,7 +80,9 @@ struct CSVHeader {
         return String(scalars[first...last])
     }
 
-    /// Whether nobody sees it: text that is copied from web pages and documents has such characters.
+    /// Returns whether a character is invisible.
+    ///
+    /// Text copied from web pages and documents often contains such characters.
     private static func isBlank(_ scalar: Unicode.Scalar) -> Bool {
         [" ", "\t", "\u{A0}", "\u{200B}", "\u{202F}", "\u{FEFF}"].contains(scalar)
     }
@@ -88,7 +92,7 @@ struct CSVHeader {
         return self.names.firstIndex(of: name)
     }
 
-    /// What to say of a column that isn't there.
+    /// Returns the error for a missing column.
     func missing(_ name: String, separator: UInt8) -> CSVError {
         let nearest =
             self.names.first { $0.lowercased() == Self.trimmed(name).lowercased() }

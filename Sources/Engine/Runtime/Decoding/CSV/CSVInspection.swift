@@ -2,9 +2,12 @@ package import ConnectorKit
 package import JobPlan
 package import WireFormat
 
-/// How the files of a source with `:types 'infer` are read ahead, to collect the evidence for their types.
+/// The settings for scanning the files of a source with `:types 'infer` in advance, to collect evidence for the column
+/// types.
 package struct CSVInspection: Hashable, Sendable {
-    /// Has no types, and requires the same columns as the job, so that both find the same header.
+    /// The job's dialect without types.
+    ///
+    /// It requires the same columns as the job, so that both find the same header.
     private var dialect: CSVDialect
 
     /// Returns nil unless the step infers types.
@@ -46,9 +49,9 @@ package struct CSVInspection: Hashable, Sendable {
         self.dialect = dialect
     }
 
-    /// Collects the evidence of one split from its blocks.
+    /// A collector of the evidence in the blocks of one split.
     ///
-    /// Records and files that can't be read are left out: the job reports them when it reads them.
+    /// Unreadable records and files are skipped, because the job reports them when it reads them.
     package struct Collector: ~Copyable {
         private var reader: CSVReader
         private var columns: [ColumnEvidence] = []
@@ -74,7 +77,9 @@ package struct CSVInspection: Hashable, Sendable {
             return !self.hasFailed
         }
 
-        /// Returns the evidence; `isAtEnd` says whether the last block of the split was added.
+        /// Returns the evidence.
+        ///
+        /// `isAtEnd` indicates whether the last block of the split was added.
         package mutating func finish(isAtEnd: Bool) -> TableEvidence {
             if isAtEnd, !self.hasFailed, let step = try? self.reader.finishResource() { _ = self.take(step) }
             var evidence = TableEvidence()

@@ -1,22 +1,24 @@
 internal import JobPlan
 
-/// How one resource is written, as far as its beginning shows: the same for whoever reads a part of it.
+/// The format of one resource, as detected from its first bytes.
+///
+/// It is the same for every reader of a part of the resource.
 package struct CSVLayout: Hashable, Sendable {
-    /// More of a resource isn't looked at.
+    /// The number of bytes that are inspected at the start of a resource.
     package static let headBytes = 64 << 10
 
-    /// Records that are looked at to tell separators and titles from one another.
+    /// The number of records that are inspected to detect the separator and title lines.
     private static let recordLimit = 100
 
     package private(set) var syntax: CSVSyntax
 
-    /// Where the table begins: with its names, if it has some.
+    /// The offset at which the table starts, including its header if it has one.
     package private(set) var start = 0
 
-    /// Whether a blank is behind every separator, so that it is no part of any field.
+    /// Whether every separator is followed by a space, which is then not part of any field.
     private(set) var hasSpacedSeparators = false
 
-    /// In which line, counted from 1, the names may be, where the first line doesn't seem to have them.
+    /// The 1-based number of the line that probably holds the column names, if the first line does not seem to.
     private(set) var likelyHeaderLine: Int?
 
     /// A separator that fits the first records as well as the one that was guessed.
@@ -27,16 +29,16 @@ package struct CSVLayout: Hashable, Sendable {
 
     private static let separators = Array(",;\t|".utf8)
 
-    /// What a program says, for resources that are a message.
+    /// Creates the layout that the program specifies, for a resource that is a single message.
     init(_ dialect: CSVDialect) {
         self.syntax = CSVSyntax(dialect)
         self.decideOnQuotes(dialect)
     }
 
-    /// What a program says and the beginning of a resource shows.
+    /// Creates the layout from the program's options and the start of a resource.
     ///
-    /// `names` are columns that must be there; `block` is the resource's first, at least ``headBytes`` unless the resource is
-    /// shorter.
+    /// `names` lists the required columns. `block` is the resource's first block, which has at least ``headBytes``
+    /// bytes unless the resource is shorter.
     init(_ dialect: CSVDialect, names: [String], of block: Bytes) {
         self.syntax = CSVSyntax(dialect)
         let isWhole = block.count < Self.headBytes
@@ -79,7 +81,9 @@ package struct CSVLayout: Hashable, Sendable {
         }
     }
 
-    /// Whether people have typed a blank behind each separator; a column of such text alone is no reason.
+    /// Returns whether every separator is followed by a space.
+    ///
+    /// One column whose text starts with spaces is not sufficient.
     private func findsSpaces(in head: Bytes, _ survey: CSVSurvey) -> Bool {
         let records = survey.records.filter { $0.start >= self.start && $0.fieldCount > 1 }
         guard self.syntax.separator != UInt8(ascii: " "), records.count > 1 else { return false }
@@ -88,7 +92,7 @@ package struct CSVLayout: Hashable, Sendable {
             var isQuoted = false
             for index in record.start..<record.end - 1 {
                 if head[index] == CSVDialect.quote, self.syntax.hasQuotes {
-                    // A quote in the middle of an unquoted field is a character.
+                    // A quote in the middle of an unquoted field is an ordinary character.
                     let opens =
                         index == record.start || [UInt8(ascii: " "), CSVDialect.quote].contains(head[index - 1])
                     isQuoted = !isQuoted && opens
@@ -106,7 +110,8 @@ package struct CSVLayout: Hashable, Sendable {
         CSVSurvey(head, from: self.start, self.syntax, isWhole: isWhole, limit: limit)
     }
 
-    /// Old programs end lines in a carriage return: where there is one outside of quotes, and no newline.
+    /// Detects the carriage-return line endings of old programs: there is a carriage return outside quotes, and no
+    /// newline.
     private mutating func findLineEnd(in head: Bytes) {
         let newline = UInt8(ascii: "\n")
         let carriageReturn = UInt8(ascii: "\r")
@@ -118,7 +123,7 @@ package struct CSVLayout: Hashable, Sendable {
         }
     }
 
-    /// Excel reads and people write `sep=;` in a line above the table.
+    /// Reads Excel's `sep=;` line above the table, and returns whether there was one.
     private mutating func readSeparatorLine(in head: Bytes, _ dialect: CSVDialect) -> Bool {
         let line = head.slice(self.start, self.lineEnd(in: head, from: self.start))
         let text = line.withoutLineEnd(self.syntax.lineEnd)
@@ -134,16 +139,16 @@ package struct CSVLayout: Hashable, Sendable {
         for _ in 0..<lineCount where self.start < head.count { self.start = self.lineEnd(in: head, from: self.start) }
     }
 
-    /// Behind the line's end.
+    /// Returns the index after the line terminator.
     private func lineEnd(in head: Bytes, from start: Int) -> Int {
         var index = start
         while index < head.count, head[index] != self.syntax.lineEnd { index += 1 }
         return min(index + 1, head.count)
     }
 
-    // MARK: What isn't said
+    // MARK: Detecting unspecified options
 
-    /// Takes another separator than the comma where the first line has none, and only one other makes a table.
+    /// Chooses a separator other than the comma if commas do not produce a table and another separator does.
     private mutating func findSeparator(
         in head: Bytes,
         _ commas: CSVSurvey,
@@ -151,7 +156,7 @@ package struct CSVLayout: Hashable, Sendable {
         isWhole: Bool
     ) -> CSVSurvey {
         if commas.columnCount != nil { return commas }
-        // Lists may have any number of fields.
+        // Without a header, records may have any number of fields.
         if !hasHeader, commas.records.contains(where: { $0.fieldCount > 1 }) { return commas }
         var best: (survey: CSVSurvey, separator: UInt8, columnCount: Int, rowCount: Int)?
         if hasHeader, let first = commas.firstOfTable {
@@ -173,7 +178,7 @@ package struct CSVLayout: Hashable, Sendable {
         return best.survey
     }
 
-    /// Takes a backslash for an escape where the table can't be read without, and can with it.
+    /// Treats the backslash as an escape character if the table can be parsed with it but not without it.
     private mutating func findEscape(in head: Bytes, isWhole: Bool) {
         let escape = UInt8(ascii: "\\")
         guard head.contains(escape), self.survey(head, isWhole: isWhole, limit: .max).hasFault else { return }
@@ -182,9 +187,10 @@ package struct CSVLayout: Hashable, Sendable {
         if !other.survey(head, isWhole: isWhole, limit: .max).hasFault { self.syntax = other.syntax }
     }
 
-    /// Finds the line of names below titles, lines with other numbers of fields than the table has.
+    /// Finds the header below title lines, which have a different number of fields from the table.
     ///
-    /// It is that if it has all columns that must be there, or where none must, if the titles have no separator.
+    /// A line is accepted as the header if it has all required columns or, if none are required, if the title lines
+    /// contain no separator.
     private mutating func findHeader(in head: Bytes, _ survey: CSVSurvey, _ names: [String]) {
         let records = survey.records
         if !names.isEmpty, let named = self.headerBelowTitles(in: head, records, names) {
@@ -207,7 +213,9 @@ package struct CSVLayout: Hashable, Sendable {
         }
     }
 
-    /// Lines above the names at most, where these have as many fields: spreadsheets fill all lines up with separators.
+    /// The maximum number of title lines that have as many fields as the header.
+    ///
+    /// Spreadsheets pad every line with separators.
     private static let titleLimit = 20
 
     private func headerBelowTitles(in head: Bytes, _ records: [CSVSurvey.Record], _ names: [String]) -> Int? {

@@ -1,17 +1,18 @@
-/// How the numbers of a column are written.
+/// The format of the numbers in a column.
 enum CSVNumberStyle: Hashable {
-    /// `1234.5`, as programs write them.
+    /// The format `1234.5`, as programs write numbers.
     case plain
-    /// `1,234.5`
+    /// The format `1,234.5`.
     case point
-    /// `1.234,5`
+    /// The format `1.234,5`.
     case comma
-    /// Some columns of the table have a point before fractions, and others a comma: only what both read alike is a number.
+    /// Some columns use a decimal point and others a decimal comma, so only text with the same value in both formats is
+    /// a number.
     case unclear
 
     init(decimal: UInt8) { self = decimal == UInt8(ascii: ",") ? .comma : .point }
 
-    /// The integer that is written so, also one beyond 64 bits.
+    /// Parses an integer in this format, including one wider than 64 bits.
     func integer(of text: Bytes) -> Value? {
         if let integer = NumberText.integer(of: text) { return Value(integer) }
         if let (digits, isWhole) = LongInteger.digits(of: text) {
@@ -25,9 +26,9 @@ enum CSVNumberStyle: Hashable {
         }
     }
 
-    /// The integer of `7.0` or `7.00`: pandas writes those of columns with gaps so.
+    /// Parses `7.0` or `7.00` as an integer, because pandas writes integer columns with missing values that way.
     ///
-    /// Three zeros could be thousands.
+    /// Three zeros are not accepted, because they could be a thousands group.
     func wholeNumber(of text: Bytes) -> Value? {
         let mark = UInt8(ascii: self == .comma ? "," : ".")
         var end = text.count
@@ -40,7 +41,7 @@ enum CSVNumberStyle: Hashable {
         switch self {
         case .plain:
             if let float = NumberText.float(of: text) { return Value(float) }
-            // Databases leave out the zero before a point, and Fortran that behind it.
+            // Databases omit the zero before the point, and Fortran omits the zero after it.
             guard text.count > 1, text[text.count - 1] == UInt8(ascii: ".") || Self.beginsWithPoint(text) else {
                 return nil
             }
@@ -61,12 +62,12 @@ enum CSVNumberStyle: Hashable {
         return left
     }
 
-    /// Calls `body` with the digits without marks between thousands, and with a point before a fraction.
+    /// Calls `body` with the number rewritten without thousands separators and with a decimal point.
     ///
-    /// - Returns: Nil where marks stand elsewhere than before three digits, or are of several kinds.
+    /// Returns nil if a separator is not followed by three digits, or if different separators are mixed.
     private func withPlainDigits(of text: Bytes, _ body: (Bytes) -> Value?) -> Value? {
         guard text.count <= Self.textBytesLimit else { return nil }
-        // A zero more, where there is none before or behind the decimal mark.
+        // Allow one extra byte for a zero that is missing next to the decimal separator.
         return unsafe withUnsafeTemporaryAllocation(of: UInt8.self, capacity: text.count + 1) { room in
             guard let count = unsafe self.writePlainDigits(of: text, to: room), let start = room.baseAddress else {
                 return nil
@@ -75,7 +76,7 @@ enum CSVNumberStyle: Hashable {
         }
     }
 
-    /// Numbers with marks between thousands are shorter.
+    /// The maximum length of a number with thousands separators.
     private static let textBytesLimit = 256
 
     private func writePlainDigits(of text: Bytes, to room: UnsafeMutableBufferPointer<UInt8>) -> Int? {
@@ -83,7 +84,7 @@ enum CSVNumberStyle: Hashable {
         var count = 0
         var index = 0
         var mark: Bytes?
-        // Digits since the last mark, or since the beginning.
+        // The number of digits since the last separator, or since the start.
         var digitCount = 0
         while index < text.count {
             let byte = text[index]
@@ -95,12 +96,12 @@ enum CSVNumberStyle: Hashable {
                 index += 1
                 continue
             }
-            // Behind the decimal mark, or an exponent, nothing is grouped.
+            // Digits after the decimal separator or an exponent are not grouped.
             if byte == decimal || byte | 0x20 == UInt8(ascii: "e") { break }
             guard let found = self.groupMark(in: text, at: index) else { return nil }
             let isFirst = mark == nil
             guard isFirst ? (1...3).contains(digitCount) : digitCount == 3 else { return nil }
-            // No number of several groups begins with a zero.
+            // A number with several groups never starts with a zero.
             guard !isFirst || text[index - digitCount] != UInt8(ascii: "0") else { return nil }
             if let mark, !Bytes.areEqual(mark, found) { return nil }
             mark = found
@@ -116,7 +117,7 @@ enum CSVNumberStyle: Hashable {
         }
         while index < text.count {
             unsafe room[count] = text[index] == decimal ? UInt8(ascii: ".") : text[index]
-            // A point that isn't the decimal mark has no meaning here.
+            // A point that is not the decimal separator is invalid here.
             guard text[index] == decimal || text[index] != UInt8(ascii: ".") else { return nil }
             count += 1
             index += 1
@@ -124,7 +125,8 @@ enum CSVNumberStyle: Hashable {
         return count
     }
 
-    /// What stands between thousands: the other of point and comma, a blank, also one that doesn't break lines, or an apostrophe.
+    /// Returns the thousands separator at `index`: a point or comma that is not the decimal separator, a space (also a
+    /// non-breaking one), or an apostrophe.
     private func groupMark(in text: Bytes, at index: Int) -> Bytes? {
         switch text[index] {
         case UInt8(ascii: self == .comma ? "." : ","), UInt8(ascii: " "), UInt8(ascii: "'"):

@@ -1,19 +1,20 @@
 package import JobPlan
 
-/// Reads CSV from blocks that are cut anywhere.
+/// A CSV reader for blocks that may be split at any byte.
 ///
-/// Fields are strings, slices of the block where they can be, unless the dialect gives them types. Records are maps where
-/// the dialect has a header, lists otherwise; the keys of maps are good until the next resource begins.
+/// Unless the dialect gives them types, fields are strings, which point into the block whenever possible. Records are
+/// maps if the dialect has a header, and lists otherwise. The keys of maps are valid until the next resource starts.
 ///
 /// ## Order of calls
-/// For each resource: `beginResource`; then `begin` with each block in turn, and after each `next` until it answers
-/// ``CSVStep/exhausted``; then `finishResource` until it answers that. What is told of a record holds until the next call.
+/// For each resource, call `beginResource`. Then call `begin` with each block in turn, followed by `next` until it
+/// returns ``CSVStep/exhausted``. Then call `finishResource` until it returns the same. A record is valid until the
+/// next call.
 @safe
 package struct CSVReader: ~Copyable {
-    /// Bytes of one record.
+    /// The maximum size of one record in bytes.
     package static let recordLimitBytes = 16 << 20
 
-    /// The bytes that are kept of a longer line.
+    /// The number of bytes that are kept of an oversized line.
     private static let excerptBytes = 1 << 10
 
     private let dialect: CSVDialect
@@ -28,33 +29,35 @@ package struct CSVReader: ~Copyable {
     private var header = RepeatedHeader()
     private var total = TotalLine()
 
-    /// Set before the first block of a resource.
+    /// The context, which the caller sets before the first block of a resource.
     var context = CSVContext()
 
     private var block: Bytes
-    /// The next byte of the block.
+    /// The index of the next byte in the block.
     private var index = 0
-    /// Where the block lies in the resource.
+    /// The offset of the block in the resource.
     private var blockOffset: Int64 = 0
     private var isMessage = false
     private var isBegun = false
 
-    /// The part of the record that earlier blocks held, or all of a record that was cut.
+    /// The part of the current record from earlier blocks, or the whole of a record that spanned blocks.
     private var carry: ByteBuffer
     private var isCarryUsed = false
 
-    /// The record that was read last, without its line's end, and where it lies in the resource.
+    /// The last record read, without its line terminator, and its offset in the resource.
     package private(set) var record: Bytes
     package private(set) var recordOffset: Int64 = 0
 
-    /// Why it is none where the answer was ``CSVStep/rejected``.
+    /// The reason why the last step was ``CSVStep/rejected``.
     package private(set) var rejection: CSVError?
 
+    /// Creates a reader.
+    ///
     /// - Parameters:
-    ///   - dialect: How the fields are written.
-    ///   - columns: The only ones that are wanted; nil for all. Without a header there are none to choose from.
+    ///   - dialect: The CSV dialect.
+    ///   - columns: The columns to read, or nil for all. It is ignored if the dialect has no header.
     ///   - placeNames: The fields that the path of the resource provides.
-    ///   - recordLimitBytes: Longer records are an error.
+    ///   - recordLimitBytes: The size above which a record is an error.
     package init(
         dialect: CSVDialect,
         columns: [CSVColumn]? = nil,
@@ -74,10 +77,12 @@ package struct CSVReader: ~Copyable {
         self.carry = carry
     }
 
-    /// Whether ``value(ofColumn:in:)`` gives what is wanted, and there is no record.
+    /// Whether only selected columns are read, with ``value(ofColumn:in:)``, instead of whole records.
     package var isProjected: Bool { self.columns != nil }
 
-    /// `isMessage`: Whether it is too small to show how it is written, which then is what the dialect says.
+    /// Starts a resource.
+    ///
+    /// If `isMessage` is set, it is too small for its format to be detected, so the dialect is used as given.
     package mutating func beginResource(isMessage: Bool = false) {
         self.carry.removeAll()
         self.isCarryUsed = false
@@ -91,13 +96,15 @@ package struct CSVReader: ~Copyable {
         self.blockOffset = 0
     }
 
-    /// Hands over the resource's next block, which must stay as it is while values point at it.
+    /// Starts the resource's next block, which must remain unchanged while values point into it.
     ///
     /// - Parameters:
-    ///   - block: The first is that at the resource's beginning, at least ``CSVLayout/headBytes`` unless that is shorter.
-    ///   - offset: Where it lies.
-    ///   - isHead: Whether only the names are taken from it: the next block is from the middle of the resource.
-    /// - Throws: What makes the resource useless, such as a column that isn't there.
+    ///   - block: The block. The first one is the start of the resource, and has at least ``CSVLayout/headBytes`` bytes
+    ///     unless the resource is shorter.
+    ///   - offset: The offset of the block in the resource.
+    ///   - isHead: Whether only the header is read from the block, because the next block is from the middle of the
+    ///     resource.
+    /// - Throws: An error that makes the resource unusable, such as a missing column.
     package mutating func begin(_ block: Bytes, at offset: Int64, isHead: Bool = false) throws(CSVError) {
         precondition(self.index == self.block.count, "a block is begun when the one before is exhausted")
         self.blockOffset = offset
@@ -122,13 +129,13 @@ package struct CSVReader: ~Copyable {
         self.scanner.beginRecord()
         self.scan = CSVRecordScan(self.layout.syntax)
         self.index = self.layout.start
-        // Where it can't be read, no record is.
+        // Take no records from a head block, even if its header cannot be read.
         defer { if isHead { self.index = self.block.count } }
         self.table.begin(self.layout, of: block, isMessage: self.isMessage, self.context)
         if isHead, self.dialect.hasHeader { try self.readHeader() }
     }
 
-    /// Reads the names of a resource that is read from its middle on.
+    /// Reads the header of a resource whose records are read from the middle.
     private mutating func readHeader() throws(CSVError) {
         while self.index < self.block.count, !self.table.hasNames {
             guard try self.findRecord() else { break }
@@ -139,9 +146,9 @@ package struct CSVReader: ~Copyable {
         self.scanner.beginRecord()
     }
 
-    /// The block's next record.
+    /// Advances to the block's next record.
     ///
-    /// - Throws: What makes the rest of the resource useless: a bad header, an oversized record of several lines.
+    /// Throws if the rest of the resource is unusable, because of a bad header or an oversized multi-line record.
     @inline(__always)
     package mutating func next() throws(CSVError) -> CSVStep {
         while self.index < self.block.count {
@@ -152,7 +159,7 @@ package struct CSVReader: ~Copyable {
         return .exhausted
     }
 
-    /// The record that the resource ends with, if there is no line's end behind it.
+    /// Reads the last record of the resource if it has no line terminator.
     package mutating func finishResource() throws(CSVError) -> CSVStep {
         precondition(self.index == self.block.count, "a resource is finished when its last block is exhausted")
         if let line = self.total.text { self.context.reportTotal(line) }
@@ -165,7 +172,9 @@ package struct CSVReader: ~Copyable {
         return try self.step()
     }
 
-    /// Finds the next record's fields and bytes; false where the block ends before it does.
+    /// Finds the fields and bytes of the next record.
+    ///
+    /// Returns false if the block ends before the record does.
     @inline(__always)
     private mutating func findRecord() throws(CSVError) -> Bool {
         if self.isCarryUsed { self.releaseCarry() }
@@ -217,9 +226,9 @@ package struct CSVReader: ~Copyable {
         return true
     }
 
-    /// Drops a piece of an oversized line, except for its beginning.
+    /// Discards a piece of an oversized line, keeping only the start of the line.
     ///
-    /// - Throws: If the record has several lines: an unclosed quote may have joined any number of records.
+    /// Throws if the record spans several lines, because an unclosed quote may have joined any number of records.
     @inline(never)
     private mutating func discard(_ piece: Bytes, isComplete: Bool) throws(CSVError) {
         let text = piece.slice(0, isComplete ? piece.count - 1 : piece.count)
@@ -243,12 +252,14 @@ package struct CSVReader: ~Copyable {
         self.scanner.beginRecord()
     }
 
-    /// Judges what was found; ``CSVStep/exhausted`` where it is an empty line, a comment or the header.
+    /// Classifies the record that was found.
+    ///
+    /// Returns ``CSVStep/exhausted`` for an empty line, a comment or the header.
     @inline(__always)
     private mutating func step() throws(CSVError) -> CSVStep {
         self.record = self.record.withoutLineEnd(self.layout.syntax.lineEnd)
         self.fields.endLast(at: self.record.count)
-        // Where nothing but separators is left, all fields are empty: spreadsheets have such lines for rows that were deleted.
+        // A line with only separators has only empty fields. Spreadsheets write such lines for deleted rows.
         let hasContent = self.record.count >= self.fields.count
         if self.fields.count == self.table.fieldCount, self.scanner.fault == nil, hasContent,
             !self.header.mayMatch(self.record)
@@ -298,12 +309,12 @@ package struct CSVReader: ~Copyable {
 
     // MARK: Values
 
-    /// A map of the record's fields, or a list.
+    /// Returns the record's fields as a map, or as a list if there is no header.
     package func value(in arena: inout Arena) throws(CSVError) -> Value {
         try self.table.value(of: self.found, self.fields, in: &arena)
     }
 
-    /// The value of a wanted column; ``JSONFieldExtractor/absent`` where the resource or the record doesn't have it.
+    /// Returns the value of a selected column, or ``JSONFieldExtractor/absent`` if the resource or the record lacks it.
     @inline(__always)
     package func value(ofColumn number: Int, in arena: inout Arena) throws(CSVError) -> Value {
         try self.table.value(ofColumn: number, of: self.found, self.fields, in: &arena)
@@ -323,11 +334,13 @@ package struct CSVReader: ~Copyable {
     }
 }
 
-/// What a reader found next.
+/// The result of advancing a CSV reader.
 package enum CSVStep: Sendable {
     case record
-    /// Bytes that are no record; the reader goes on behind them.
+    /// The bytes are not a valid record.
+    ///
+    /// The reader continues after them.
     case rejected
-    /// The block is used up.
+    /// The block has no more records.
     case exhausted
 }

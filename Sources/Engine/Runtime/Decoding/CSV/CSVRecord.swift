@@ -1,13 +1,13 @@
 internal import JobPlan
 
-/// The bytes of a record, without its line's end.
+/// The bytes of a record, without its line terminator.
 struct CSVRecord {
     let bytes: Bytes
 
-    /// 0: none.
+    /// The escape character, or 0 if there is none.
     let escape: UInt8
 
-    /// A field's text, for what is read seldom.
+    /// Returns a field's text as a `String`, for use outside the hot path.
     func text(of field: CSVField) -> String {
         let text = self.bytes.slice(Int(field.start), Int(field.end))
         guard field.isEscaped else { return text.string }
@@ -33,7 +33,9 @@ struct CSVRecord {
         return unsafe Value(.string, text: room, count: count)
     }
 
-    /// Of two quotes one stays; an escape goes before a quote and before another escape only.
+    /// Unescapes a field.
+    ///
+    /// A doubled quote becomes one, and the escape character is dropped only before a quote or another escape.
     @inline(__always)
     private func unescape(_ text: Bytes, _ append: (UInt8) -> Void) {
         var index = 0

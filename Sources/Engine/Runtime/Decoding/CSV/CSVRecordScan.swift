@@ -1,9 +1,10 @@
 internal import CKernels
 internal import JobPlan
 
-/// Finds the fields of records that lie in a block as a whole and have nothing rare: 64 bytes at a time.
+/// The fast path of the CSV scanner, which finds fields 64 bytes at a time.
 ///
-/// What it finds is what ``CSVScanner`` would.
+/// It handles records that are entirely inside one block and use no unusual syntax, and it gives the same results as
+/// ``CSVScanner``.
 struct CSVRecordScan {
     private let separator: UInt8
     private let lineEnd: UInt8
@@ -12,11 +13,11 @@ struct CSVRecordScan {
     private let hasQuotes: Bool
     private let distrustsQuotes: Bool
 
-    /// Where the bytes begin that ``stops`` speaks of.
+    /// The offset of the 64 bytes that ``stops`` describes.
     private var window = 0
-    /// Separators, line ends and quotes behind ``next``.
+    /// A bit mask of the separators, line terminators and quotes after ``next``.
     private var stops: UInt64 = 0
-    /// Where the next record begins; -1 where that isn't known.
+    /// The offset of the next record, or -1 if it is unknown.
     private var next = -1
 
     init(_ syntax: CSVSyntax) {
@@ -28,12 +29,12 @@ struct CSVRecordScan {
         self.distrustsQuotes = syntax.distrustsQuotes
     }
 
-    /// The next block is another one.
+    /// Resets the scanner for a new block.
     mutating func beginBlock() { self.next = -1 }
 
-    /// Appends the fields of the record that begins at `start`.
+    /// Appends the fields of the record that starts at `start`, and returns the index after its end.
     ///
-    /// - Returns: The index behind its end; nil where ``CSVScanner`` must look, whatever was appended.
+    /// Returns nil if ``CSVScanner`` must handle the record. The caller must then discard any appended fields.
     @inline(__always)
     mutating func record(in block: Bytes, from start: Int, into fields: inout CSVFieldList) -> Int? {
         let last = block.count &- 64
@@ -51,7 +52,8 @@ struct CSVRecordScan {
             self.stops &= self.stops &- 1
             let byte = block[stop]
             if byte == CSVDialect.quote {
-                // A quote that may stand behind blanks only is rare; one behind anything else is a character.
+                // A quote that may follow only spaces needs the slow path. After anything else, it is an ordinary
+                // character.
                 guard stop == fieldStart, self.hasQuotes else {
                     if block[fieldStart] == UInt8(ascii: " ") { return nil }
                     continue
@@ -87,7 +89,7 @@ struct CSVRecordScan {
 
     /// Appends a field whose opening quote is at `quote`.
     ///
-    /// - Returns: Where the separator or line's end behind it is; nil where there is anything else.
+    /// Returns the index of the separator or line terminator after it, or nil if anything else follows.
     @inline(__always)
     private func quotedField(
         in block: Bytes,
@@ -100,7 +102,7 @@ struct CSVRecordScan {
         var isEscaped = false
         while true {
             end = Self.quote(in: block, from: end)
-            // Two more bytes are looked at.
+            // The code below reads two more bytes.
             guard end &+ 2 < block.count else { return nil }
             guard block[end &+ 1] == CSVDialect.quote else { break }
             isEscaped = true
@@ -129,7 +131,7 @@ struct CSVRecordScan {
         return unsafe weir_find_byte(block.start + quote, self.lineEnd, end &- quote) < end &- quote
     }
 
-    /// The first quote from `start` on, or the block's end.
+    /// Returns the index of the first quote at or after `start`, or the end of the block.
     @inline(__always)
     private static func quote(in block: Bytes, from start: Int) -> Int {
         var index = start

@@ -1,19 +1,20 @@
 internal import CKernels
 internal import JobPlan
 
-/// Finds where records begin in the middle of a resource: line ends in quotes end none.
+/// A scanner that finds where records start in the middle of a resource, given that a quoted line terminator does not
+/// end a record.
 ///
-/// Reads what is before the place once, looking for nothing but quotes, so that it is many times as fast as reading records.
+/// It reads the preceding data once and searches only for quotes, so it is many times faster than reading records.
 ///
 /// ## Order of calls
-/// `scan` with the blocks from a record's beginning on, until it answers.
+/// Call `scan` with consecutive blocks, beginning at the start of a record, until it returns an offset.
 package struct CSVRecordStarts {
     private enum State {
         case unquoted
         case quoted
-        /// Behind a quote in a quoted field: the closing one, or the first of two.
+        /// After a quote in a quoted field, which either closes the field or is the first of a doubled quote.
         case quoteSeen
-        /// Behind an escape in a quoted field.
+        /// After an escape character in a quoted field.
         case escaped
         case comment
     }
@@ -21,10 +22,12 @@ package struct CSVRecordStarts {
     private let syntax: CSVSyntax
     private var state = State.unquoted
 
-    /// The last byte that isn't a blank: where it is a separator or line's end, a quote opens a field.
+    /// The last byte that is not a space.
+    ///
+    /// If it is a separator or line terminator, a quote opens a field.
     private var last: UInt8
 
-    /// Whether the next byte begins a record.
+    /// Whether the next byte starts a record.
     private var isAtStart = true
 
     package init(_ syntax: CSVSyntax) {
@@ -32,11 +35,11 @@ package struct CSVRecordStarts {
         self.last = syntax.lineEnd
     }
 
-    /// Goes on with the bytes at `offset`.
+    /// Scans the block at `offset`.
     ///
-    /// `edge`: Where the resource was cut.
+    /// `edge` is the offset at which the resource was split.
     ///
-    /// - Returns: The first place at the edge or behind it where a record begins; nil where the block ends before.
+    /// Returns the first offset at or after the edge at which a record starts, or nil if the block ends first.
     package mutating func scan(_ block: Bytes, at offset: Int64, edge: Int64) -> Int64? {
         var index = 0
         while index < block.count {
@@ -46,7 +49,7 @@ package struct CSVRecordStarts {
                     self.state = .comment
                     continue
                 }
-                // Before the edge line ends mean nothing, unless comments may begin behind them.
+                // Line terminators before the edge matter only if a comment may start after them.
                 let target = self.syntax.comment == 0 ? edge - 1 - offset : 0
                 let next = self.stop(in: block, from: index, target: Int(clamping: target))
                 self.isAtStart = false
@@ -89,7 +92,8 @@ package struct CSVRecordStarts {
         return nil
     }
 
-    /// The first quote from `start` on, or from `target` on the first line's end too.
+    /// Returns the index of the first quote from `start` on, or of the first line terminator from `target` on if that
+    /// is earlier.
     private func stop(in block: Bytes, from start: Int, target: Int) -> Int {
         var index = start
         if index < target {
@@ -117,7 +121,7 @@ package struct CSVRecordStarts {
         return index
     }
 
-    /// The last byte that isn't a blank, or what was that before.
+    /// Returns the last byte in the range that is not a space, or the previous such byte if there is none.
     private func lastByte(of block: Bytes, from start: Int, to end: Int) -> UInt8 {
         let isBlankSeparator = self.syntax.separator == UInt8(ascii: " ")
         var index = end

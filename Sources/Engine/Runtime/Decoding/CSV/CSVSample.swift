@@ -1,8 +1,8 @@
 internal import JobPlan
 
-/// The evidence in the first records of a resource, for input that is not read ahead.
+/// The type evidence in the first records of a resource, for input that is not scanned in advance.
 struct CSVSample {
-    /// By position.
+    /// The evidence for each column, by position.
     private var columns: [ColumnEvidence] = []
 
     init(_ block: Bytes, of layout: CSVLayout, hasHeader: Bool, resource: String) {
@@ -41,7 +41,9 @@ struct CSVSample {
 }
 
 extension [ColumnEvidence] {
-    /// Adds the cells of a record by position; one column beyond the limit is kept, so that exceeding it is noticed.
+    /// Adds the cells of a record by position.
+    ///
+    /// One column beyond the limit is kept, so that exceeding the limit can be detected.
     mutating func add(_ record: Bytes, _ fields: borrowing CSVFieldList, at offset: Int64, of resource: String) {
         let count = Swift.min(fields.count, TableEvidence.columnLimit + 1)
         while self.count < count { self.append(ColumnEvidence()) }

@@ -1,10 +1,10 @@
 internal import CKernels
 internal import JobPlan
 
-/// Finds the ends of records and fields in bytes that come in pieces cut anywhere.
+/// A state machine that finds the ends of records and fields in input that may be split at any byte.
 ///
-/// A quote begins a quoted field where nothing but blanks is between it and the field's beginning; any other is a
-/// character. Positions count from the record's first byte.
+/// A quote opens a quoted field if only spaces precede it in the field. Any other quote is an ordinary character.
+/// Positions are relative to the record's first byte.
 struct CSVScanner {
     struct Fault {
         enum Kind {
@@ -22,20 +22,20 @@ struct CSVScanner {
         case fieldStart
         case unquoted
         case quoted
-        /// Behind an escape in a quoted field.
+        /// After an escape character in a quoted field.
         case escaped
-        /// Behind a quote in a quoted field: the closing one, or the first of two.
+        /// After a quote in a quoted field, which either closes the field or is the first of a doubled quote.
         case quoteSeen
-        /// Behind blanks that follow a closing quote.
+        /// After spaces that follow a closing quote.
         case closed
-        /// Behind a carriage return that follows a closing quote.
+        /// After a carriage return that follows a closing quote.
         case returnSeen
         case comment
     }
 
     private(set) var fault: Fault?
 
-    /// Whether what was found is no record.
+    /// Whether the scanned line is a comment rather than a record.
     private(set) var isComment = false
     var syntax: CSVSyntax
     private var state = State.recordStart
@@ -43,7 +43,7 @@ struct CSVScanner {
     private var isQuoted = false
     private var isEscaped = false
 
-    /// Where the quote lies that was seen last.
+    /// The position of the most recent quote.
     private var quoteEnd = 0
 
     init(_ syntax: CSVSyntax) {
@@ -57,9 +57,11 @@ struct CSVScanner {
         self.beginField(at: 0)
     }
 
-    /// Goes on with the bytes of a block from `start`, of which index 0 is at `position` in the record.
+    /// Scans a block from index `start`.
     ///
-    /// - Returns: The index behind the line's end that ends the record, or nil where the block ends before.
+    /// `position` is the position of the block's index 0 within the record.
+    ///
+    /// Returns the index after the record's line terminator, or nil if the block ends first.
     mutating func scan(_ block: Bytes, from start: Int, position: Int, into fields: inout CSVFieldList) -> Int? {
         var index = start
         while index < block.count {
@@ -100,7 +102,7 @@ struct CSVScanner {
         return nil
     }
 
-    /// The resource ends here: so does the record.
+    /// Ends the record at the end of the resource.
     mutating func finish(at position: Int, into fields: inout CSVFieldList) {
         switch self.state {
         case .recordStart, .comment: return
@@ -123,7 +125,9 @@ struct CSVScanner {
         if self.fault == nil { self.fault = Fault(kind: kind, position: position) }
     }
 
-    /// Ends a field at a separator or line's end; true where that ends the record.
+    /// Ends a field at a separator or line terminator.
+    ///
+    /// Returns true if that also ends the record.
     private mutating func endField(_ byte: UInt8, at position: Int, into fields: inout CSVFieldList) -> Bool {
         fields.append(
             CSVField(
@@ -148,7 +152,9 @@ struct CSVScanner {
         }
     }
 
-    /// True where the byte ends the record.
+    /// Processes a byte after a quote.
+    ///
+    /// Returns true if the byte ends the record.
     private mutating func stepBehindQuote(_ byte: UInt8, at position: Int, into fields: inout CSVFieldList) -> Bool {
         if byte == CSVDialect.quote, self.state == .quoteSeen {
             self.isEscaped = true
@@ -161,13 +167,13 @@ struct CSVScanner {
             self.state = .closed
         } else {
             self.fail(.textAfterQuote, at: self.state == .returnSeen ? position &- 1 : position)
-            // Quotes in what follows are characters, up to the field's end.
+            // Quotes in the rest of the field are ordinary characters.
             self.state = .unquoted
         }
         return false
     }
 
-    /// Where an unquoted field ends.
+    /// Returns the index at which an unquoted field ends.
     @inline(__always)
     private func stop(in block: Bytes, from start: Int) -> Int {
         var index = start

@@ -1,7 +1,7 @@
-/// The records at the beginning of a resource as a syntax has them.
+/// The records at the start of a resource, as parsed with a candidate syntax.
 struct CSVSurvey {
     struct Record {
-        /// Of its first byte.
+        /// The offset of the record's first byte.
         let start: Int
         let end: Int
         let fieldCount: Int
@@ -10,7 +10,9 @@ struct CSVSurvey {
 
     private(set) var records: [Record] = []
 
-    /// Looks at `head` from `start` on; a record that it cuts counts only where `isWhole`.
+    /// Scans `head` from `start`.
+    ///
+    /// An unterminated last record is included only if `isWhole` is set or it is the only record.
     init(_ head: Bytes, from start: Int, _ syntax: CSVSyntax, isWhole: Bool, limit: Int) {
         var scanner = CSVScanner(syntax)
         var fields = CSVFieldList()
@@ -34,15 +36,16 @@ struct CSVSurvey {
         }
     }
 
-    /// How many fields all records have; nil where they differ, or have one.
+    /// The number of fields that all records have, or nil if they differ or have only one field.
     var columnCount: Int? {
         guard let first = self.records.first, first.fieldCount > 1 else { return nil }
         return self.records.allSatisfy { $0.fieldCount == first.fieldCount } ? first.fieldCount : nil
     }
 
-    /// The first of the records at the end that have the same number of fields, more than one.
+    /// The index of the first record in the trailing run of records with the same number of fields, which must be more
+    /// than one.
     ///
-    /// Nil where the last record is alone with its number.
+    /// It is nil if that run has only one record.
     var firstOfTable: Int? {
         guard let last = self.records.last, last.fieldCount > 1 else { return nil }
         let other = self.records.lastIndex { $0.fieldCount != last.fieldCount }
@@ -54,7 +57,7 @@ struct CSVSurvey {
 }
 
 extension Bytes {
-    /// Without a newline and the carriage return before it, or without another `lineEnd`.
+    /// Returns the bytes without a trailing `lineEnd` and any carriage return before it.
     @inline(__always)
     func withoutLineEnd(_ lineEnd: UInt8) -> Bytes {
         var end = self.count

@@ -1,7 +1,7 @@
 internal import CKernels
 internal import JobPlan
 
-/// Recognises a header that occurs again, as it does in the output of `cat *.csv`.
+/// A detector for a header that occurs again, as it does in the output of `cat *.csv`.
 struct RepeatedHeader {
     enum Match {
         case other
@@ -15,15 +15,19 @@ struct RepeatedHeader {
 
     private var bytes: [UInt8] = []
 
-    /// Far from the length of any record as long as there is no header.
+    /// The length of the header.
+    ///
+    /// Until there is a header, it is a value that no record's length comes close to.
     private var length = Int.min / 2
 
-    /// One bit for each pair of ASCII characters that a name may begin with.
+    /// A bit set of the bytes with which a name may start, with one bit for each pair of ASCII characters.
     private var firstBytes: UInt64 = 0
     private var byteSum = 0
     private var fieldCount = 0
 
-    /// Whether a name is a number, as pandas writes them by default: a record of data can then equal the header.
+    /// Whether a name is a number, as pandas writes by default.
+    ///
+    /// A data record can then equal the header.
     private var hasNumericName = false
 
     init() {}
@@ -41,7 +45,9 @@ struct RepeatedHeader {
         }
     }
 
-    /// A test that is cheap enough for every record, which must not be empty.
+    /// Performs a preliminary test that is cheap enough for every record.
+    ///
+    /// The record must not be empty.
     @inline(__always)
     func mayMatch(_ record: Bytes) -> Bool {
         UInt(bitPattern: record.count &- self.length) <= 3 && self.firstBytes & Self.bit(of: record[0]) != 0
@@ -66,7 +72,8 @@ struct RepeatedHeader {
 }
 
 extension CSVSyntax {
-    /// Whether a record has several lines that would each be a complete record if quotes were ordinary characters.
+    /// Returns whether a record has several lines that would each be a complete record if quotes were ordinary
+    /// characters.
     func swallowsLines(_ record: Bytes, fieldCount: Int) -> Bool {
         let text = record.withoutLineEnd(self.lineEnd)
         guard fieldCount > 1, unsafe weir_find_byte(text.start, self.lineEnd, text.count) < text.count else {
@@ -83,12 +90,12 @@ extension CSVSyntax {
     }
 }
 
-/// Recognises the line of totals that ends many spreadsheet exports.
+/// A detector for the line of totals at the end of many spreadsheet exports.
 struct TotalLine {
     /// The last line so far, if it looks like a total.
     private(set) var text: String?
 
-    /// Longer lines are not examined.
+    /// The maximum length of a line that is examined.
     private static let byteLimit = 4_096
 
     private static let labels: Set<String> = [
@@ -96,7 +103,9 @@ struct TotalLine {
         "total général", "total general", "totale", "totaal", "totalt", "suma", "razem", "итого", "合計", "合计", "总计",
     ]
 
-    /// Examines the last line of a block; `carried` is the beginning of a line that the previous block ended in.
+    /// Examines the last line of a block.
+    ///
+    /// `carried` is the start of a line that the previous block left unfinished.
     mutating func examine(_ block: Bytes, after carried: Bytes, isFirst: Bool, _ syntax: CSVSyntax) {
         let lowest = max(block.count - Self.byteLimit, 0)
         var end = block.count
@@ -117,11 +126,11 @@ struct TotalLine {
     }
 }
 
-/// The resource that a reader reads, what is known about its source, and where warnings go.
+/// The context of a CSV reader: the resource, the schema of its source, and the destination for warnings.
 package struct CSVContext {
     var resource = ""
 
-    /// The types of all files of the source, or nil if the beginning of the resource has to show them.
+    /// The types for all files of the source, or nil if they must be inferred from the start of the resource.
     var schema: TableSchema?
     var warnings: DataWarnings?
 

@@ -1,27 +1,29 @@
 internal import JobPlan
 
-/// The characters that have a meaning in a table.
+/// The special characters of a CSV file.
 package struct CSVSyntax: Hashable, Sendable {
     package var separator = CSVDialect.standardSeparator
 
-    /// A newline, or a carriage return where a file has no newlines.
+    /// The line terminator: a newline, or a carriage return if the file has no newlines.
     package var lineEnd = UInt8(ascii: "\n")
 
-    /// 0: none.
+    /// The escape character, or 0 if there is none.
     package var escape: UInt8 = 0
 
-    /// 0: none.
+    /// The comment character, or 0 if there is none.
     package var comment: UInt8 = 0
 
     /// Whether a quote can enclose a field.
     package var hasQuotes = true
 
-    /// Whether every quoted field is checked for lines that look like records: files with tabs or bars often have no quoting.
+    /// Whether every quoted field is checked for lines that look like records.
+    ///
+    /// Files separated by tabs or bars often use no quoting.
     var distrustsQuotes = false
 
     package init() {}
 
-    /// What a program says, and what holds for all that it doesn't.
+    /// Creates the syntax from the program's options, with defaults for those that it omits.
     init(_ dialect: CSVDialect) {
         self.separator = dialect.separator ?? CSVDialect.standardSeparator
         self.comment = dialect.comment ?? 0
@@ -30,9 +32,9 @@ package struct CSVSyntax: Hashable, Sendable {
     }
 }
 
-/// A field of a record, counted from the record's first byte.
+/// A field of a record, with offsets relative to the record's first byte.
 struct CSVField {
-    /// Of its text, without quotes.
+    /// The start of the field's text, excluding quotes.
     let start: Int32
     var end: Int32
 
@@ -69,7 +71,8 @@ struct CSVFieldList: ~Copyable {
         self.count &+= 1
     }
 
-    /// The last field ends where the record does: a carriage return may belong to the line's end.
+    /// Trims the last field to the end of the record, because a trailing carriage return may be part of the line
+    /// terminator.
     @inline(__always)
     mutating func endLast(at end: Int) {
         let last = self.count &- 1

@@ -1,33 +1,37 @@
 internal import JobPlan
 
-/// The columns of one resource: names, types, and which are wanted.
+/// The columns of one resource, with their names and types and the selection to read.
 struct CSVTable: ~Copyable {
     private let dialect: CSVDialect
     private let wanted: [CSVColumn]?
 
-    /// Columns without which a resource is wrong.
+    /// The columns that a resource must have.
     let requiredNames: [String]
     private var layout: CSVLayout
     private var header = CSVHeader()
 
-    /// Not an optional, because unwrapping one would copy it for each cell.
+    /// The column types.
+    ///
+    /// This is not an optional, because unwrapping it would copy it for each cell.
     private var types: CSVColumnTypes
     private var hasTypes = false
 
-    /// Fields that the path of the resource provides, so that its header may lack them.
+    /// The fields that the path of the resource provides, and that its header may therefore lack.
     private let placeNames: [String]
 
-    /// The first records, from the beginning of the resource until its names are known.
+    /// A sample of the first records, which is kept until the column names are known.
     private var sample: CSVSample?
 
-    /// The names' bytes: the keys of maps point at them until the next header is read.
+    /// The bytes of the names.
+    ///
+    /// The keys of maps point into them until the next header is read.
     private var text = ByteBuffer()
     private var keys: [Value] = []
 
-    /// For each wanted column its place, or -1 where there is none.
+    /// The index in the record of each selected column, or -1 if the column is missing.
     private var places: [Int] = []
 
-    /// How many fields a record has; -1 where that must be looked at.
+    /// The expected number of fields in a record, or -1 if it is not yet known.
     private(set) var fieldCount = -1
 
     init(_ dialect: CSVDialect, _ wanted: [CSVColumn]?, placeNames: [String]) {
@@ -42,9 +46,9 @@ struct CSVTable: ~Copyable {
 
     var hasNames: Bool { !self.keys.isEmpty }
 
-    /// Begins a resource with its first block.
+    /// Starts a resource with its first block.
     ///
-    /// `isMessage`: Whether it is too small to show how it is written.
+    /// If `isMessage` is set, the resource is too small for its format to be detected.
     mutating func begin(_ layout: CSVLayout, of block: Bytes, isMessage: Bool, _ context: CSVContext) {
         self.layout = layout
         self.keys.removeAll()
@@ -65,7 +69,7 @@ struct CSVTable: ~Copyable {
         self.assignTypes(to: self.names(count: count), context)
     }
 
-    /// The names of the header, or those of the first `count` positions if there is none.
+    /// Returns the names in the header, or the first `count` positional names if there is no header.
     func names(count: Int) -> [String] {
         self.dialect.hasHeader ? self.header.names : (0..<count).map { CSVHeader.positionalName($0) }
     }
@@ -112,7 +116,7 @@ struct CSVTable: ~Copyable {
         self.places = (self.wanted ?? []).map { header.column(of: $0.name) ?? -1 }
         self.text.removeAll()
         for name in header.names { self.text.append(utf8: name) }
-        // Only now that the text no longer grows do its addresses stay.
+        // The addresses are stable only now that the buffer has stopped growing.
         var start = 0
         for name in header.names {
             self.keys.append(Value(.string, text: self.text.slice(start, start + name.utf8.count)))
@@ -127,10 +131,10 @@ struct CSVTable: ~Copyable {
         case wrong(CSVError)
     }
 
-    /// Says what a record is that has another number of fields than names, or none to compare with.
+    /// Classifies a record whose number of fields differs from the header's, or that has no header to compare with.
     mutating func judge(_ record: CSVRecord, _ fields: borrowing CSVFieldList) -> Judgement {
         guard self.dialect.hasHeader, fields.count != self.fieldCount else {
-            // Lists may have any number; most have that of the one before.
+            // Without a header, a record may have any number of fields, but most have as many as the previous one.
             self.fieldCount = fields.count
             return .record
         }
@@ -200,6 +204,6 @@ extension Value {
 }
 
 extension CSVRecord {
-    /// Whether it has nothing but blanks and control characters.
+    /// Whether the record contains only spaces and control characters.
     fileprivate var isBlank: Bool { unsafe self.bytes.buffer.allSatisfy { $0 <= UInt8(ascii: " ") } }
 }

@@ -1,12 +1,12 @@
 package import ConnectorKit
 internal import JobPlan
 
-/// What finds the records of a table of CSV that is read in parts.
+/// A finder of record boundaries for a CSV file that is read in parts.
 package struct TableParts: Sendable {
     private let dialect: CSVDialect
     private let required: [String]
 
-    /// - Returns: Nil where the records are no CSV.
+    /// Returns nil if the format is not CSV.
     init?(_ step: DecodeStep) {
         guard case .csv(let dialect) = step.format else { return nil }
         let fields = dialect.hasHeader ? step.fields ?? [] : []
@@ -18,8 +18,9 @@ package struct TableParts: Sendable {
         self.required = required
     }
 
-    /// The same splits, those that are a whole resource without an end: what is in one may be longer than it, as it is where
-    /// it is compressed.
+    /// Returns the splits, with the end removed from each that covers a whole resource.
+    ///
+    /// The content may be longer than the file, as it is if the file is compressed.
     package static func withWholeTables(_ splits: [Split]) -> [Split] {
         var counts: [String: Int] = [:]
         for split in splits { counts[split.resource, default: 0] += 1 }
@@ -35,15 +36,17 @@ package struct TableParts: Sendable {
         }
     }
 
-    /// How a resource is written, and where its records begin behind the names.
+    /// The syntax of a resource, and the offset of its first record after the header.
     package struct Beginning: Sendable {
         package let syntax: CSVSyntax
 
-        /// Nil where the names don't end in the block: then the resource can't be read in parts.
+        /// The offset of the first record, or nil if the header does not end in the first block.
+        ///
+        /// In that case the resource cannot be read in parts.
         package let firstRecord: Int64?
     }
 
-    /// `block`: The resource's first.
+    /// Determines the syntax and first record from the first block of a resource.
     package func beginning(in block: SourceBlock, place: SplitPlace? = nil) -> Beginning {
         let start = unsafe UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
         let bytes = unsafe Bytes(start: start, count: block.count)
@@ -60,7 +63,7 @@ package struct TableParts: Sendable {
 }
 
 extension CSVRecordStarts {
-    /// ``scan(_:at:edge:)`` with what a source delivered.
+    /// Calls ``scan(_:at:edge:)`` with a block from a source.
     package mutating func scan(_ block: SourceBlock, edge: Int64) -> Int64? {
         let start = unsafe UnsafePointer(block.base.assumingMemoryBound(to: UInt8.self))
         return self.scan(unsafe Bytes(start: start, count: block.count), at: block.position, edge: edge)
