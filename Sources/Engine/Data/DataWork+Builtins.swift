@@ -101,7 +101,7 @@ extension DataWork {
             return .true
         default:
             guard arguments.count < 2 || arguments[1].option("wait") == nil else {
-                let reason = "only the top level can wait, outside of transactions: leave :wait out, or use consume"
+                let reason = ":wait is allowed only at the top level, outside transactions: omit :wait, or use consume"
                 throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
             }
             do throws(EvaluationError.Code) {
@@ -150,14 +150,14 @@ package struct LeasedItem {
 
     /// The error for finishing an item whose lease was lost, in cases where the work must not take effect twice.
     package static let lost = EvaluationError.Code.host(
-        message: "done!: this item was given to somebody else, as its lease was over; lease it for a longer time"
+        message: "done!: the lease on this item expired and the item was given to another consumer; use a longer lease"
     )
 
     package init(_ value: Value, at range: SourceRange) throws(EvaluationError) {
         guard value.has(.map), let number = value.member("item"), let attempt = value.member("attempt"),
             number.has(.integer), attempt.has(.integer), let exactly = UInt16(exactly: attempt.integer)
         else {
-            let expected = "an item that lease! gave"
+            let expected = "an item returned by lease!"
             let operation = Builtin.finishItem.name
             let code = EvaluationError.Code.typeMismatch(
                 operation: operation,
@@ -196,7 +196,7 @@ extension Value {
         let constant: Constant =
             self.has(.integer) ? .integer(self.integer) : self.has(.string) ? .string(self.text.array) : .nil
         guard let span = TimeSpan.milliseconds(of: constant), span >= minimum else {
-            let reason = "it needs a span of time from \(minimum) ms; \(TimeSpan.advice)"
+            let reason = "expected a duration of at least \(minimum) ms; \(TimeSpan.advice)"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return span
@@ -206,6 +206,10 @@ extension Value {
 extension Builtin {
     /// Returns the error for a first argument of the wrong type.
     package func mismatch(found value: Value) -> EvaluationError.Code {
-        .typeMismatch(operation: self.name, expected: self.dataForm?.noun ?? "exact data", found: value.typeName)
+        .typeMismatch(
+            operation: self.name,
+            expected: self.dataForm?.noun ?? "a distributed collection",
+            found: value.typeName
+        )
     }
 }

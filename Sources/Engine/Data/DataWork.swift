@@ -151,7 +151,10 @@ package struct DataWork: Sendable {
     mutating func note(_ read: Read) throws(EvaluationError.Code) {
         self.reads.insert(read)
         guard self.reads.count - self.base.readCount <= DataLimits.entries else {
-            throw .host(message: "a transaction may read \(DataLimits.entries) entries at most: divide it")
+            throw .host(
+                message: "a transaction may read at most \(DataLimits.entries) entries: split it into smaller "
+                    + "transactions"
+            )
         }
     }
 
@@ -170,8 +173,8 @@ package struct DataWork: Sendable {
         guard self.changes.count - self.base.changeCount <= DataLimits.entries,
             self.changes.byteCount - self.base.byteCount <= DataLimits.writtenBytes
         else {
-            let most = "\(DataLimits.entries) times, with \(DataLimits.writtenBytes >> 20) MiB"
-            throw .host(message: "a transaction may change exact data \(most) at most: divide it")
+            let most = "\(DataLimits.entries) writes with a total of \(DataLimits.writtenBytes >> 20) MiB"
+            throw .host(message: "a transaction may make at most \(most): split it into smaller transactions")
         }
     }
 }

@@ -40,7 +40,9 @@ package struct EventualCalls: ~Copyable {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        guard let start = arguments.baseAddress else { preconditionFailure("the collection is an argument") }
+        guard let start = arguments.baseAddress else {
+            preconditionFailure("the collection must be the first argument")
+        }
         let arguments = unsafe Elements(start: UnsafeMutablePointer(mutating: start), count: arguments.count)
         do throws(EvaluationError.Code) {
             switch (builtin, handle.kind) {

@@ -32,7 +32,8 @@ extension Value {
             try ValueCodec.encodeNamingFunctions(self, into: &buffer)
         } catch .notStorable(.function) {
             let reason =
-                "\(noun) holds a function without a name: give it one with define at the top level, and send what it captures as values"
+                "\(noun) contains an anonymous function: name it with define at the top level, and send the variables "
+                + "that it captures as values"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         } catch {
             throw EvaluationError(
@@ -64,7 +65,7 @@ extension Value {
         at range: SourceRange
     ) throws(EvaluationError) -> [UInt8] {
         guard buffer.count <= limitBytes else {
-            let reason = "\(noun) would take \(buffer.count) bytes, and may take \(limitBytes): divide it"
+            let reason = "\(noun) is \(buffer.count) bytes, but the limit is \(limitBytes): split it into smaller parts"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return buffer.bytes.array

@@ -34,7 +34,7 @@ final class DeadLetterWriter {
         do {
             try json.append(key, to: &line)
         } catch {
-            throw .corrupt("can't write a key as a dead letter: \(error)")
+            throw .corrupt("cannot write a key as a dead letter: \(error)")
         }
         if let valueCount {
             line.append(",\"values\":")

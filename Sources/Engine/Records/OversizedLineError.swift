@@ -2,5 +2,7 @@
 struct OversizedLineError: Error, CustomStringConvertible {
     let limitBytes: Int
 
-    var description: String { "the line is longer than \(self.limitBytes) bytes; is it really a file of lines?" }
+    var description: String {
+        "the line is longer than \(self.limitBytes) bytes; check that the file is line-delimited"
+    }
 }

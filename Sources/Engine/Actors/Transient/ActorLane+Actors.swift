@@ -4,8 +4,8 @@ extension ActorLane {
     package var hasRoom: Bool { self.cells.byteCount &* self.setting.laneCount < ActorLimits.transientBytes }
 
     package static var fullReason: String {
-        "the actors that aren't durable have \(ActorLimits.transientBytes >> 30) GiB of states on this node: let some "
-            + "stop, or add nodes"
+        "transient actors hold \(ActorLimits.transientBytes >> 30) GiB of state on this node, which is the limit: stop "
+            + "some actors, or add nodes"
     }
 
     /// Returns the encoded state of an actor, or nil if the actor does not exist.

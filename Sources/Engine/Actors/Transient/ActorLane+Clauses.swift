@@ -134,7 +134,7 @@ extension ActorLane {
     private static func failure(_ error: ValueDecodingError, _ arena: borrowing Arena) -> EvaluationError {
         let code: EvaluationError.Code =
             error == .outOfMemory
-            ? .memoryLimit(bytes: Int64(arena.limitBytes)) : .host(message: "can't decode a message: \(error)")
+            ? .memoryLimit(bytes: Int64(arena.limitBytes)) : .host(message: "cannot decode a message: \(error)")
         return EvaluationError(code, at: SourceRange(start: 0, end: 0))
     }
 }

@@ -115,8 +115,8 @@ extension TransientHost {
         case .conflict:
             guard tryCount < TransactionProgress.triesLimit else {
                 let message =
-                    "can't change exact data: others were faster \(tryCount) times; nothing was changed, let one actor "
-                    + "make all changes of these entries"
+                    "transaction aborted after \(tryCount) conflicts; nothing was changed; let a single actor make all "
+                    + "changes to these entries"
                 throw EvaluationError(.host(message: message), at: range)
             }
             self.transaction.tryCount = tryCount

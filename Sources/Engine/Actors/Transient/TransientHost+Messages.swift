@@ -13,16 +13,16 @@ extension TransientHost {
     @inline(never)
     private static func overload(at range: SourceRange) -> EvaluationError {
         let message =
-            "overloaded: \(ActorLimits.waitingBytes >> 20) MiB of messages wait on this node; send no faster than "
-            + "actors work: ask one of them now and then, and await its answer"
+            "overloaded: \(ActorLimits.waitingBytes >> 20) MiB of messages are queued on this node; send no faster "
+            + "than the actors can process: periodically send one of them a request and await the reply"
         return EvaluationError(.host(message: message), at: range)
     }
 
     func checkTimers(at range: SourceRange) throws(EvaluationError) {
         guard !self.world.hasRoomForTimers else { return }
         let message =
-            "can't set a timer: those of this node take \(ActorLimits.transientBytes >> 30) GiB; set the next one of an "
-            + "actor when the last has come"
+            "cannot set a timer: the timers on this node already use \(ActorLimits.transientBytes >> 30) GiB; set an "
+            + "actor's next timer only after its previous one has fired"
         throw EvaluationError(.host(message: message), at: range)
     }
 
@@ -155,7 +155,8 @@ extension TransientHost {
         guard let asked = ActorQuestion(question), asked.client == Self.client,
             let receiver = self.questions.removeValue(forKey: asked.number)
         else {
-            let reason = "an actor waits once for a question that the same clause has asked: write (await (? actor …))"
+            let reason =
+                "an actor can await a request only once, and only in the clause that sent it: write (await (? actor …))"
             throw EvaluationError(.invalidArgument(operation: Builtin.await.name, reason: reason), at: range)
         }
         throw self.suspension(for: .answer(question: asked.number, receiver: receiver), at: range)

@@ -122,7 +122,7 @@ struct KernelRunner: ~Copyable {
 
     @inline(__always)
     mutating func bail(_ row: Int) {
-        precondition(self.mayBail, "the plan knows which rows can bail")
+        precondition(self.mayBail, "a row bailed although the plan rules that out")
         unsafe self.bailed[row] = 1
         self.hasBailed = true
     }

@@ -318,7 +318,7 @@ package struct MapOutput: ~Copyable {
             } catch let error as ValueWalkError {
                 throw self.formatter.failure(error, "an emitted pair")
             } catch {
-                throw .corrupt("can't format an emitted pair: \(error)")
+                throw .corrupt("cannot format an emitted pair: \(error)")
             }
             if self.formatter.count >= Self.batchBytes { try self.formatter.flush(to: writer) }
         }
@@ -388,7 +388,7 @@ extension MapOutput: RecordHost {
             try self.formatter.flush(to: writer)
         } catch {
             self.failure = error
-            throw EvaluationError(.host(message: "the output can't be written"), at: SourceRange(start: 0, end: 0))
+            throw EvaluationError(.host(message: "the output cannot be written"), at: SourceRange(start: 0, end: 0))
         }
     }
 
@@ -411,7 +411,7 @@ extension MapOutput: RecordHost {
             try self.drainPairs()
         } catch {
             self.failure = error
-            throw EvaluationError(.host(message: "the output can't be written"), at: nowhere)
+            throw EvaluationError(.host(message: "the output cannot be written"), at: nowhere)
         }
     }
 

@@ -238,7 +238,7 @@ struct PairBuffer: ~Copyable {
             try ValueCodec.encode(value, into: &self.bytes)
         } catch {
             self.bytes.truncate(to: offset)
-            throw error.code(operation: "emit", expected: "a value that can travel")
+            throw error.code(operation: "emit", expected: "a serialisable value")
         }
         if self.bytes.count > Self.heavyBytes { self.isHeavy = true }
         return Value(value.tag, bits: UInt64(offset), count: self.bytes.count - offset)

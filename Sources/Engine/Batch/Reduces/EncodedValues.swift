@@ -45,11 +45,11 @@ extension AggregateState {
         case .sum: self.appendSums(to: &values)
         case .min, .max:
             guard case .value(let extremum) = self.result(of: kind) else {
-                preconditionFailure("only values that have an order are combined")
+                preconditionFailure("only values that can be ordered are combined")
             }
             values.append(simple: extremum)
         case .count, .mean, .countDistinct:
-            preconditionFailure("what it comes to can't stand for the values")
+            preconditionFailure("the result of this aggregate cannot replace its input values")
         }
     }
 

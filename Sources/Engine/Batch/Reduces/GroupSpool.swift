@@ -85,10 +85,12 @@ final class GroupSpool {
         if self.isReadingBuffer { return self.nextInBuffer() }
         guard let header = unsafe try self.fill(Self.lengthBytes) else { return nil }
         let stored = unsafe header.loadUnaligned(as: UInt64.self)
-        guard stored <= UInt64(self.valueBytesMaximum) else { throw Self.corrupt("a value is longer than any was") }
+        guard stored <= UInt64(self.valueBytesMaximum) else {
+            throw Self.corrupt("a value is longer than any that was written")
+        }
         let count = Int(stored)
         guard let start = unsafe try self.fill(Self.lengthBytes + count) else {
-            throw Self.corrupt("it ends inside a value")
+            throw Self.corrupt("the file ends in the middle of a value")
         }
         self.offset += Self.lengthBytes + count
         return unsafe Bytes(start: (start + Self.lengthBytes).assumingMemoryBound(to: UInt8.self), count: count)
@@ -115,7 +117,7 @@ final class GroupSpool {
         self.piece = piece
         while block.count < count {
             guard try self.reader?.next(into: piece) == true else {
-                guard block.count == 0 else { throw Self.corrupt("it ends inside a value") }
+                guard block.count == 0 else { throw Self.corrupt("the file ends in the middle of a value") }
                 return nil
             }
             unsafe (block.base + block.count).copyMemory(from: piece.base, byteCount: piece.count)
@@ -141,6 +143,6 @@ final class GroupSpool {
     }
 
     private static func corrupt(_ detail: String) -> SpillError {
-        SpillError(.corrupt, "can't read the values of a key again: \(detail); check the disk and run the job again")
+        SpillError(.corrupt, "cannot reread the values of a key: \(detail); check the disk and run the job again")
     }
 }

@@ -96,7 +96,7 @@ struct ValueChain {
         } catch {
             let code: EvaluationError.Code =
                 error == .outOfMemory
-                ? .memoryLimit(bytes: Int64(arena.limitBytes)) : .host(message: "can't decode a value: \(error)")
+                ? .memoryLimit(bytes: Int64(arena.limitBytes)) : .host(message: "cannot decode a value: \(error)")
             throw EvaluationError(code, at: SourceRange(start: 0, end: 0))
         }
     }

@@ -56,8 +56,8 @@ extension ReduceHost {
         } catch let error as SpillError {
             self.failure = .spill(error)
         } catch {
-            self.failure = .corrupt("can't keep the elements of a list: \(error)")
+            self.failure = .corrupt("cannot spill the elements of a list: \(error)")
         }
-        throw EvaluationError(.host(message: "a long list can't be kept"), at: SourceRange(start: 0, end: 0))
+        throw EvaluationError(.host(message: "cannot spill a long list to disk"), at: SourceRange(start: 0, end: 0))
     }
 }

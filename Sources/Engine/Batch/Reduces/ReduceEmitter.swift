@@ -129,7 +129,7 @@ struct ReduceEmitter: ~Copyable {
         } catch let error as SpillError {
             throw .spill(error)
         } catch {
-            throw .corrupt("can't decode a spilled state: \(error)")
+            throw .corrupt("cannot decode a spilled state: \(error)")
         }
         try self.apply(to: try self.value(of: key), state: state)
         // A long key's text is stored in `key`.
@@ -234,7 +234,7 @@ struct ReduceEmitter: ~Copyable {
         do {
             return try row.value(in: &self.machine.workspace.arena)
         } catch {
-            throw .corrupt("can't decode a key: \(error)")
+            throw .corrupt("cannot decode a key: \(error)")
         }
     }
 
@@ -242,7 +242,7 @@ struct ReduceEmitter: ~Copyable {
         do {
             return try key.value(in: &self.machine.workspace.arena)
         } catch {
-            throw .corrupt("can't decode a key: \(error)")
+            throw .corrupt("cannot decode a key: \(error)")
         }
     }
 

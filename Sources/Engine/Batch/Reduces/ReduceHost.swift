@@ -71,7 +71,7 @@ struct ReduceHost: ~Copyable, RecordHost {
             try self.output.write(key: key, value: value)
         } catch {
             self.failure = error
-            throw EvaluationError(.host(message: "the result can't be written"), at: nowhere)
+            throw EvaluationError(.host(message: "the result cannot be written"), at: nowhere)
         }
     }
 
@@ -88,7 +88,7 @@ struct ReduceHost: ~Copyable, RecordHost {
             } catch let error as EngineError {
                 throw error
             } catch {
-                throw .corrupt("can't decode an emitted pair: \(error)")
+                throw .corrupt("cannot decode an emitted pair: \(error)")
             }
         }
     }
@@ -101,9 +101,9 @@ struct ReduceHost: ~Copyable, RecordHost {
         } catch ValueDecodingError.outOfMemory {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: SourceRange(start: 0, end: 0))
         } catch {
-            self.failure = .corrupt("can't decode a value: \(error)")
+            self.failure = .corrupt("cannot decode a value: \(error)")
         }
-        throw EvaluationError(.host(message: "the values can't be read"), at: SourceRange(start: 0, end: 0))
+        throw EvaluationError(.host(message: "the values cannot be read"), at: SourceRange(start: 0, end: 0))
     }
 
     private mutating func nextValue(in arena: inout Arena) throws -> Value? {
@@ -140,7 +140,7 @@ struct ReduceHost: ~Copyable, RecordHost {
             }
         } catch {
             self.failure = .spill(error)
-            throw EvaluationError(.host(message: "the values can't be read again"), at: SourceRange(start: 0, end: 0))
+            throw EvaluationError(.host(message: "the values cannot be read again"), at: SourceRange(start: 0, end: 0))
         }
     }
 
@@ -169,7 +169,7 @@ struct ReduceHost: ~Copyable, RecordHost {
     /// Records why the group cannot continue, and returns the generic error that the lambda sees.
     private mutating func fail(_ error: EngineError) -> EvaluationError {
         self.failure = error
-        let message = "the distinct values can't be counted"
+        let message = "the distinct values cannot be counted"
         return EvaluationError(.host(message: message), at: SourceRange(start: 0, end: 0))
     }
 

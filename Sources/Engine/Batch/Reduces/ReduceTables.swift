@@ -52,7 +52,7 @@ struct ReduceTables: ~Copyable {
             do {
                 try self.aggregation.merge(batch)
             } catch {
-                throw .corrupt("can't decode an aggregate state: \(error)")
+                throw .corrupt("cannot decode an aggregate state: \(error)")
             }
         }
         let isGrouping = self.kind == .groups

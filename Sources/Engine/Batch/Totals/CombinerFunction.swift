@@ -36,7 +36,7 @@ struct CombinerFunction: ~Copyable {
         do throws(ValueWalkError) {
             try ValueCodec.encode(value, into: &self.result)
         } catch {
-            throw error.code(operation: "combiner", expected: "a value that can travel")
+            throw error.code(operation: "combiner", expected: "a serialisable value")
         }
     }
 }
@@ -47,7 +47,7 @@ private struct CombinerHost: MachineHost {
     var next = ValueChain(address: 0)
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
-        throw EvaluationError(.host(message: "a combiner can't emit"), at: SourceRange(start: 0, end: 0))
+        throw EvaluationError(.host(message: "a combiner cannot emit"), at: SourceRange(start: 0, end: 0))
     }
 
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value? {

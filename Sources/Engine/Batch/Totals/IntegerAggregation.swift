@@ -27,7 +27,7 @@ package struct IntegerAggregation: ~Copyable {
     private static let aheadCount = 32
 
     package init(columns: [IntegerColumn]) {
-        precondition(!columns.isEmpty, "an aggregation has a column")
+        precondition(!columns.isEmpty, "an aggregation needs at least one column")
         self.columns = columns
         self.short = KeyTable(payloadWordCount: columns.count, hasAddress: false)
         self.long = KeyTable(payloadWordCount: columns.count, hasAddress: true)

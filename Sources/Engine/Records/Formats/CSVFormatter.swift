@@ -132,7 +132,7 @@ struct CSVFormatter {
         let valueCount = Self.fieldCount(of: value)
         let difference =
             keyCount + valueCount == columnCount
-            ? "other fields than the first record"
+            ? "different fields from the first record"
             : "\(keyCount + valueCount) fields (\(keyCount) of its key and \(valueCount) of its value), but the header has \(columnCount)"
         self.mismatch = "the record with the value \(shown) has \(difference)"
         return .unlikeHeader

@@ -28,10 +28,10 @@ package struct PairFormatter: ~Copyable {
 
     /// Explains an error that appending `what` has just thrown.
     func failure(_ error: ValueWalkError, _ what: String) -> EngineError {
-        guard error == .unlikeHeader else { return .corrupt("can't format \(what): \(error)") }
+        guard error == .unlikeHeader else { return .corrupt("cannot format \(what): \(error)") }
         let message =
-            "can't write the result as CSV: \(self.csv.mismatch); emit the same fields in all records, give :header one "
-            + "name for each field, or leave :header out"
+            "cannot write the result as CSV: \(self.csv.mismatch); emit the same fields in all records, give :header "
+            + "one name for each field, or omit :header"
         return .connector(ConnectorError(.user, retry: .never, message))
     }
 

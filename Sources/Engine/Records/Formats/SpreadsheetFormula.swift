@@ -18,7 +18,7 @@ enum SpreadsheetFormula {
 
     static func warning(about text: Bytes) -> String {
         let shown = text.slice(0, min(text.count, CellExample.byteLimit)).string.filter { !$0.isNewline }
-        return "the CSV output has text that a spreadsheet would evaluate as a formula, such as '\(shown)'; write "
+        return "the CSV output contains text that a spreadsheet would evaluate as a formula, such as '\(shown)'; set "
             + ":escape-formulas true to put an apostrophe before such text, or :escape-formulas false to keep it"
     }
 }

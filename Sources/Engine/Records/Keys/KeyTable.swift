@@ -37,7 +37,7 @@ package struct KeyTable: ~Copyable {
         slotCount: Int = Self.slotCountInitial,
         isDense: Bool = false
     ) {
-        precondition(slotCount > 1 && slotCount & (slotCount - 1) == 0, "the number of slots is a power of two")
+        precondition(slotCount > 1 && slotCount & (slotCount - 1) == 0, "the number of slots must be a power of two")
         self.payloadOffset = hasAddress ? 24 : 16
         self.slotBytes = self.payloadOffset + 8 * payloadWordCount
         self.mask = UInt64(slotCount - 1)
@@ -235,7 +235,7 @@ package struct KeyTable: ~Copyable {
         guard let memory = unsafe weir_table_allocate(bytes) else {
             // The job's memory limit is far below the point at which the system refuses memory, so there is no way to
             // recover.
-            fatalError("can't allocate a table of \(bytes) bytes: the system is out of memory")
+            fatalError("cannot allocate a table of \(bytes) bytes: the system is out of memory")
         }
         return unsafe memory
     }

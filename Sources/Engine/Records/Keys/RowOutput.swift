@@ -14,7 +14,7 @@ package struct Routing: Sendable {
     package let subtaskCount: Int
 
     package init(keyGroupCount: Int, partitionCount: Int, subtaskCount: Int) {
-        precondition(subtaskCount >= 1 && partitionCount >= subtaskCount, "every subtask owns a partition")
+        precondition(subtaskCount >= 1 && partitionCount >= subtaskCount, "every subtask must own a partition")
         self.keyGroupCount = keyGroupCount
         self.partitionCount = partitionCount
         self.subtaskCount = subtaskCount

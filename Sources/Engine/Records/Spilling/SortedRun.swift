@@ -234,12 +234,14 @@ package final class RunCursor {
     /// Appends the continuation blocks of a row that is larger than one block.
     private func assembleLargeRow() throws(SpillError) {
         let size = self.row.size
-        guard size <= self.rowBytesMaximum else { throw Self.corrupt("a row is longer than any was") }
+        guard size <= self.rowBytesMaximum else { throw Self.corrupt("a row is longer than any that was written") }
         self.block.grow(to: size, preserving: self.block.count)
         let piece = SourceBlock(capacity: SortedRunWriter.blockBytes)
         while self.block.count < size {
-            guard try self.reader.next(into: piece) else { throw Self.corrupt("it ends inside a row") }
-            guard piece.count <= size - self.block.count else { throw Self.corrupt("a row is shorter than it says") }
+            guard try self.reader.next(into: piece) else { throw Self.corrupt("the file ends in the middle of a row") }
+            guard piece.count <= size - self.block.count else {
+                throw Self.corrupt("a row does not match the length in its header")
+            }
             unsafe (self.block.base + self.block.count).copyMemory(from: piece.base, byteCount: piece.count)
             self.block.count += piece.count
         }
@@ -258,15 +260,15 @@ package final class RunCursor {
             throw Self.corrupt("\(error)")
         }
         let key = KeyWords(a: row.a, b: row.b)
-        guard key.isPossible(keyBytes: row.keyBytes) else { throw Self.corrupt("a key isn't one") }
+        guard key.isPossible(keyBytes: row.keyBytes) else { throw Self.corrupt("a row has an invalid key") }
         guard self.payloadBytes == nil || self.payloadBytes == row.payloadBytes else {
-            throw Self.corrupt("a row has \(row.payloadBytes) bytes of columns")
+            throw Self.corrupt("a row has an unexpected column size of \(row.payloadBytes) bytes")
         }
         unsafe self.place.pointee.partition = self.routing.partition(hash: key.hash)
     }
 
     private static func corrupt(_ detail: String) -> SpillError {
-        SpillError(.corrupt, "can't read a spilled run: \(detail); check the disk and run the job again")
+        SpillError(.corrupt, "cannot read a spilled run: \(detail); check the disk and run the job again")
     }
 }
 

@@ -12,9 +12,10 @@ package enum LookupTableError: Error, CustomStringConvertible {
         switch self {
         case .unreadable(let reason, let place): "\(place.resource) at offset \(place.offset): \(reason)"
         case .withoutKey(let field, let place):
-            "\(place.resource) at offset \(place.offset): the record has no field \(field), by which it would be found"
+            "\(place.resource) at offset \(place.offset): the record has no field \(field), which is the table's key"
         case .tooLarge(let limit):
-            "it takes more than \(limit >> 20) MiB; keep fewer records or fields in it, or allow it more with :memory"
+            "the table needs more than \(limit >> 20) MiB; keep fewer records or fields in it, or raise its limit with "
+                + ":memory"
         }
     }
 }

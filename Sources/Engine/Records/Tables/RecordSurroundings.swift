@@ -174,16 +174,16 @@ package final class RecordSurroundings {
         } catch .outOfMemory {
             throw EvaluationError(.memoryLimit(bytes: Int64(arena.limitBytes)), at: range)
         } catch {
-            throw EvaluationError(.host(message: "lookup: the bytes of the entry are not a value"), at: range)
+            throw EvaluationError(.host(message: "lookup: the entry does not contain a valid value"), at: range)
         }
     }
 
     private func emit(_ record: Value, to name: Value, at range: SourceRange) throws(EvaluationError) {
         guard name.isText, let side = self.sides.first(where: { $0.isCalled(name.text) }) else {
             let names = self.sides.map { ":\($0.name)" }.joined(separator: ", ")
-            let known = names.isEmpty ? "there are none" : "there are \(names)"
+            let known = names.isEmpty ? "the job has no side outputs" : "the side outputs are \(names)"
             let called = name.isText ? ":\(name.text.string)" : name.tag.typeName
-            let reason = "no side output is called \(called); \(known)"
+            let reason = "there is no side output named \(called); \(known)"
             throw EvaluationError(.invalidArgument(operation: Builtin.emitTo.name, reason: reason), at: range)
         }
         let source = side.usesSource ? self.message.flatMap { self.metadata.encode($0, of: self.headerReader) } : nil

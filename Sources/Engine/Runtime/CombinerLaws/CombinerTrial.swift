@@ -34,7 +34,7 @@ struct CombinerTrial: ~Copyable {
             throw EvaluationError(
                 .typeMismatch(
                     operation: "combiner",
-                    expected: "a value that can travel",
+                    expected: "a serialisable value",
                     found: result.tag.typeName
                 ),
                 at: place
@@ -47,7 +47,7 @@ struct CombinerTrial: ~Copyable {
     mutating func reduced(_ values: [Constant], key: Constant) throws(EvaluationError) -> [Constant] {
         self.begin(values)
         guard let key = self.machine.workspace.arena.makeValue(key) else {
-            preconditionFailure("keys are made of what can travel")
+            preconditionFailure("generated keys are always serialisable")
         }
         _ = try self.machine.call(self.reduce, key, Value(.stream, bits: 0))
         return self.machine.host.emitted
@@ -72,7 +72,7 @@ private struct TrialHost: MachineHost {
         let nowhere = SourceRange(start: 0, end: 0)
         guard let key = Constant(key), let value = Constant(value) else {
             throw EvaluationError(
-                .typeMismatch(operation: "emit", expected: "a value that can travel", found: value.tag.typeName),
+                .typeMismatch(operation: "emit", expected: "a serialisable value", found: value.tag.typeName),
                 at: nowhere
             )
         }

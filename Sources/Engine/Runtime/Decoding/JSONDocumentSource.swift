@@ -248,15 +248,15 @@ private final class JSONDocumentReader: SourceReader {
 
     private var tooLong: ConnectorError {
         let message =
-            "can't read '\(self.resource)': a value is longer than \(self.lengthLimit) bytes at byte \(self.position); "
-            + "is a bracket or a quote missing there?"
+            "cannot read '\(self.resource)': the value at byte \(self.position) is longer than \(self.lengthLimit) "
+            + "bytes; check for a missing bracket or quote there"
         return ConnectorError(.user, retry: .never, message)
     }
 
     private var cutOff: ConnectorError {
         let message =
-            "can't read '\(self.resource)' to its end: it is an array of JSON whose last ] is missing; was it cut off? "
-            + "Fetch it again, or close the array"
+            "cannot read '\(self.resource)' to its end: it is a JSON array without a closing ]; the file may be "
+            + "truncated, so fetch it again or close the array"
         return ConnectorError(.external, retry: .never, message)
     }
 }

@@ -20,7 +20,7 @@ struct JSONRecordError: Error, CustomStringConvertible {
     private static let shownBytes = 12
 
     private static func found(at offset: Int, in record: Bytes) -> String {
-        guard offset < record.count else { return "its end" }
+        guard offset < record.count else { return "the end of the input" }
         let shown = record.slice(offset, min(record.count, offset + Self.shownBytes)).string
         let text = String(shown.prefix { !$0.isNewline && $0 != "\u{FFFD}" })
         return text.isEmpty ? "byte \(record[offset])" : "'\(text)'"
@@ -28,6 +28,6 @@ struct JSONRecordError: Error, CustomStringConvertible {
 
     var description: String {
         guard let found = self.found else { return "\(self.error)" }
-        return "\(self.error), found \(found); one JSON value a \(self.isLine ? "line" : "message") is expected"
+        return "\(self.error), found \(found); expected one JSON value per \(self.isLine ? "line" : "message")"
     }
 }

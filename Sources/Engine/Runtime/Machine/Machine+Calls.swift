@@ -195,7 +195,7 @@ extension Value {
     /// The builtin that the value represents.
     var builtin: Builtin {
         guard let builtin = Builtin(rawValue: UInt16(truncatingIfNeeded: self.bits)) else {
-            preconditionFailure("only builtins are stored under their tag")
+            preconditionFailure("a value with the builtin tag must hold a valid builtin")
         }
         return builtin
     }

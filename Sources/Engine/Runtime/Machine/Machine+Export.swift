@@ -67,7 +67,7 @@ extension Machine where Host: ~Copyable {
         }
         let found = value.tag.typeName
         throw EvaluationError(
-            .typeMismatch(operation: "submit-job", expected: "values that can travel to workers", found: found),
+            .typeMismatch(operation: "submit-job", expected: "values that can be sent to workers", found: found),
             at: range
         )
     }
@@ -113,7 +113,7 @@ extension Machine where Host: ~Copyable {
             } else if let known = function.capturedConstants[index] {
                 captured.append(known)
             } else {
-                let expected = "values that can travel to workers"
+                let expected = "values that can be sent to workers"
                 let found = "a function that captured itself"
                 throw EvaluationError(
                     .typeMismatch(operation: "submit-job", expected: expected, found: found),

@@ -32,11 +32,12 @@ extension Machine where Host: ~Copyable {
     func resolved(_ function: Value) throws(Code) -> Value {
         if let found = self.function(calledLike: function) { return found }
         let advice =
-            "define it in this version of the program, with its globals above the first use of actors or data; those may take "
-            + "at most \(MachineLimits.namedFunctionBytes >> 10) KiB, and hold no job or connector"
+            "define it in this version of the program, and define the globals that it uses before the first use of "
+            + "actors or data; those globals may take at most \(MachineLimits.namedFunctionBytes >> 10) KiB, and "
+            + "must not contain a job or connector"
         throw .invalidArgument(
             operation: "call",
-            reason: "no function is called \(function.functionName ?? "so"): \(advice)"
+            reason: "there is no function named \(function.functionName ?? "(unknown)"): \(advice)"
         )
     }
 }

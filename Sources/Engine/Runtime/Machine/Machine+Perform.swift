@@ -38,7 +38,7 @@ extension Machine where Host: ~Copyable {
         case .rethrow: throw self.pendingErrors[Int(registers[i.a].integer)].code
         case .beginTransaction, .endTransaction, .failTransaction: try self.performTransaction(i, registers)
         case .connector: try self.makeConnector(i, registers)
-        default: preconditionFailure("this instruction is part of the loop")
+        default: preconditionFailure("the main loop handles this instruction")
         }
     }
 
@@ -71,7 +71,9 @@ extension Machine where Host: ~Copyable {
 
     @inline(__always)
     mutating func perform(_ i: Instruction, _ registers: Registers) throws(Code) -> Value {
-        guard let builtin = Builtin(rawValue: i.c) else { preconditionFailure("the compiler writes builtins only") }
+        guard let builtin = Builtin(rawValue: i.c) else {
+            preconditionFailure("the compiler emits only valid builtins")
+        }
         let arguments = registers.slice(i.b, Int(i.extra))
         // Routing these calls would take longer than performing them.
         if builtin == .modulo, arguments.count == 2, arguments[0].has(.integer), arguments[1].has(.integer),

@@ -149,7 +149,7 @@ extension Machine where Host: ~Copyable {
         let stream = Int(arguments[0].bits)
         var aggregate = Aggregate(builtin)
         let slot = self.extent
-        precondition(slot < self.stackCapacity, "there is always room behind the registers")
+        precondition(slot < self.stackCapacity, "the stack always has a free slot after the registers")
         unsafe self.stack[slot] = .nil
         self.extent += 1
         defer { self.extent -= 1 }

@@ -9,7 +9,7 @@ extension Machine where Host: ~Copyable {
             switch i.opcode {
             case .beginTransaction:
                 guard let builtin = Builtin(rawValue: UInt16(i.extra)) else {
-                    preconditionFailure("the compiler writes builtins only")
+                    preconditionFailure("the compiler emits only valid builtins")
                 }
                 try self.host.beginTransaction(registers[i.a], for: builtin, at: range)
             case .endTransaction:

@@ -146,7 +146,7 @@ extension MachineHost where Self: ~Copyable {
         at range: SourceRange,
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
-        throw EvaluationError(.host(message: "\(call.name) can't be used inside a job's function"), at: range)
+        throw EvaluationError(.host(message: "\(call.name) cannot be used inside a job's function"), at: range)
     }
 
     package func constant(ofHandle handle: Int) -> Constant? { nil }
@@ -156,7 +156,7 @@ extension MachineHost where Self: ~Copyable {
         for builtin: Builtin,
         at range: SourceRange
     ) throws(EvaluationError) {
-        throw EvaluationError(.host(message: "\(builtin.name) can't be used inside a job's function"), at: range)
+        throw EvaluationError(.host(message: "\(builtin.name) cannot be used inside a job's function"), at: range)
     }
 
     package mutating func endTransaction(at range: SourceRange) throws(EvaluationError) -> Bool { true }
@@ -172,7 +172,7 @@ extension EvaluationError {
         at range: SourceRange
     ) -> EvaluationError {
         guard builtin == .param, let name = unsafe arguments.first, name.isText else {
-            return EvaluationError(.host(message: "\(builtin.name) can't be used inside a job's function"), at: range)
+            return EvaluationError(.host(message: "\(builtin.name) cannot be used inside a job's function"), at: range)
         }
         // The planner substitutes the parameters whose names and defaults are constants.
         guard arguments.count == 1 else {

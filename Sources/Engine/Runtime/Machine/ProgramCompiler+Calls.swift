@@ -80,7 +80,7 @@ extension ProgramCompiler {
         guard held.count <= Self.registersPerCallLimit else {
             throw CompilationError(
                 "too-many-captures",
-                "this function uses more than \(Self.registersPerCallLimit) variables of those around it",
+                "this function captures more than \(Self.registersPerCallLimit) variables from enclosing scopes",
                 help: "pass them in a map",
                 at: lambda.range
             )

@@ -60,7 +60,7 @@ extension ProgramCompiler {
         }
         precondition(
             captured.count == closure.lambda.captured.count,
-            "a closure has a value for each captured variable"
+            "a closure must have a value for each captured variable"
         )
         return self.declare(closure.lambda, captured: captured, scope: inner, selfGlobal: selfGlobal)
     }
@@ -173,8 +173,8 @@ extension ProgramCompiler {
             if let form = DataForm(rawValue: call.name) { return Value(form, handle: try self.reference(form, call)) }
             throw CompilationError(
                 "connector-in-function",
-                "\(call.name) can't be used inside a function",
-                help: "give it to a job as :input or :output",
+                "\(call.name) cannot be used inside a function",
+                help: "pass it to a job as :input or :output",
                 at: range
             )
         }
@@ -249,8 +249,8 @@ extension ProgramCompiler {
         } catch {
             throw CompilationError(
                 "bad-regex",
-                "this isn't a regular expression: \(error.message), at byte \(error.offset)",
-                help: "write a literal + * ? ( ) [ . with a backslash before it",
+                "invalid regular expression: \(error.message), at byte \(error.offset)",
+                help: "to match + * ? ( ) [ or . literally, put a backslash before it",
                 at: range
             )
         }

@@ -135,7 +135,7 @@ extension ProgramCompiler {
             throw CompilationError(
                 "nested-job",
                 "a job can only be defined at the top level of a program",
-                help: "move it out of the expression that surrounds it",
+                help: "move it out of the enclosing expression",
                 at: range
             )
         }
@@ -165,7 +165,7 @@ extension ProgramCompiler {
         case .register(let known): builder.move(known, to: register, range)
         case .captured(let slot): builder.emit(Instruction(.loadCaptured, a: register, b: slot), range)
         case .constant(let index): self.load(index, to: register, in: &builder, range)
-        case nil: preconditionFailure("\(variable.name) is bound or captured before it is used")
+        case nil: preconditionFailure("\(variable.name) must be bound or captured before it is used")
         }
     }
 
@@ -303,7 +303,7 @@ extension ProgramCompiler {
         guard entries.count * 2 <= Self.registersPerCallLimit else {
             throw CompilationError(
                 "map-too-large",
-                "a map is written with at most \(Self.registersPerCallLimit / 2) entries",
+                "a map literal may have at most \(Self.registersPerCallLimit / 2) entries",
                 help: "build it with merge or assoc",
                 at: range
             )

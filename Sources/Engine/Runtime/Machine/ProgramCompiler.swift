@@ -79,7 +79,7 @@ package struct ProgramCompiler {
             throw CompilationError(
                 "not-a-function",
                 "a function is needed here",
-                help: "give a lambda or the name of a function",
+                help: "pass a lambda or the name of a function",
                 at: range
             )
         }
@@ -87,7 +87,7 @@ package struct ProgramCompiler {
 
     /// Returns the finished, immutable program.
     package consuming func finish() -> CompiledProgram {
-        precondition(self.pending.isEmpty, "every added function is compiled before the program is finished")
+        precondition(self.pending.isEmpty, "every added function must be compiled before the program is finished")
         self.parts.globalNames = self.globalSlots.sorted { $0.value < $1.value }.map(\.key)
         return CompiledProgram(self.parts)
     }

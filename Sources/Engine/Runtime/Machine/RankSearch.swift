@@ -196,7 +196,10 @@ extension Workspace {
 
     fileprivate func check(_ share: Double) throws(Code) {
         guard share >= 0, share <= 1 else {
-            throw .invalidArgument(operation: Builtin.quantile.name, reason: "the share is a number from 0 to 1")
+            throw .invalidArgument(
+                operation: Builtin.quantile.name,
+                reason: "the fraction must be a number from 0 to 1"
+            )
         }
     }
 }

@@ -72,10 +72,10 @@ extension Workspace {
             directive.precision = precision
         }
         guard directive.width <= Self.formatWidthLimit, directive.precision ?? 0 <= Self.formatWidthLimit else {
-            throw Self.formatError("widths and precisions are at most \(Self.formatWidthLimit)")
+            throw Self.formatError("the width and precision must be at most \(Self.formatWidthLimit)")
         }
         guard "dsfex%".utf8.contains(byte) else {
-            throw Self.formatError("the directives are %d %s %f %e %x and %%")
+            throw Self.formatError("unknown directive; use %d, %s, %f, %e, %x or %%")
         }
         directive.conversion = byte
         offset += 1

@@ -60,8 +60,8 @@ extension Workspace {
     private static func tooLong(_ builtin: Builtin) -> Code {
         .invalidArgument(
             operation: builtin.name,
-            reason: "integers of more than \(WideInteger.digitLimit) digits can't be computed with; use floats if "
-                + "approximate values are fine"
+            reason: "arithmetic is not supported on integers of more than \(WideInteger.digitLimit) digits; use floats "
+                + "if approximate values are acceptable"
         )
     }
 }

@@ -228,7 +228,10 @@ extension Workspace {
                 guard added[index].has(.list) else { throw self.mismatch(.conj, TypeName.list, added[index]) }
                 let pair = added[index].elements
                 guard pair.count == 2 else {
-                    throw .invalidArgument(operation: Builtin.conj.name, reason: "an entry is [key value]")
+                    throw .invalidArgument(
+                        operation: Builtin.conj.name,
+                        reason: "a map entry must have the form [key value]"
+                    )
                 }
                 map = try self.storing(pair[1], at: pair[0], in: map, .conj)
             }

@@ -32,7 +32,10 @@ extension Workspace {
     /// Returns 1 for `<` and -1 for `>`.
     private func sign(ofOrder order: Value, _ builtin: Builtin) throws(Code) -> Int {
         guard order.has(.builtin), order.builtin == .less || order.builtin == .greater else {
-            throw .invalidArgument(operation: builtin.name, reason: "the order is < or >, and comes before the list")
+            throw .invalidArgument(
+                operation: builtin.name,
+                reason: "the order must be < or >, and must come before the list"
+            )
         }
         return order.builtin == .less ? 1 : -1
     }

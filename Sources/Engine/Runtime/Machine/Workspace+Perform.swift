@@ -36,10 +36,10 @@ extension Workspace {
             try self.performCalendar(builtin, arguments)
         // Calls are lowered to closures, but a stored function from another version of the program can have this name.
         case .fnil:
-            throw .invalidArgument(operation: builtin.name, reason: "it can only be called by its name")
+            throw .invalidArgument(operation: builtin.name, reason: "it can only be called directly by name")
         // The compiler expands builtins that call functions, and the machine routes those with effects.
         default:
-            preconditionFailure("\(builtin.name) isn't performed here")
+            preconditionFailure("\(builtin.name) is not performed here")
         }
     }
 
@@ -125,10 +125,10 @@ extension Workspace {
                 let reason = "JSON nested deeper than \(JSONReader.depthLimit) levels at byte \(offset)"
                 throw .invalidArgument(operation: Builtin.parseJSON.name, reason: reason)
             case .continues(let offset):
-                let reason = "this isn't JSON: byte \(offset) should be the end of the text"
+                let reason = "invalid JSON at byte \(offset): expected the end of the text"
                 throw .invalidArgument(operation: Builtin.parseJSON.name, reason: reason)
             case .unexpected(let offset, let expected):
-                let reason = "this isn't JSON: byte \(offset) should be \(expected)"
+                let reason = "invalid JSON at byte \(offset): expected \(expected)"
                 throw .invalidArgument(operation: Builtin.parseJSON.name, reason: reason)
             }
         }

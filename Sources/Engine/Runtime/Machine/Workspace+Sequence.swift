@@ -100,7 +100,7 @@ extension Workspace {
         if numbers.count == 1 { return (0, numbers[0], 1) }
         let step = numbers.count == 3 ? numbers[2] : 1
         guard step != 0 else {
-            throw .invalidArgument(operation: Builtin.range.name, reason: "the step is zero; give another one")
+            throw .invalidArgument(operation: Builtin.range.name, reason: "the step must not be zero")
         }
         return (numbers[0], numbers[1], step)
     }

@@ -38,7 +38,7 @@ extension Workspace {
         if arguments.count == 2 {
             guard arguments[1].isText else { throw self.mismatch(.unicodeNormalize, TypeName.string, arguments[1]) }
             guard let named = NormalizationForm(name: arguments[1].text.string) else {
-                let reason = "the form is \(NormalizationForm.names)"
+                let reason = "the form must be \(NormalizationForm.names)"
                 throw .invalidArgument(operation: Builtin.unicodeNormalize.name, reason: reason)
             }
             form = named

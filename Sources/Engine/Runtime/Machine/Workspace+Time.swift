@@ -28,7 +28,10 @@ extension Workspace {
             case let local = hasZone ? self.times.setClock(to: milliseconds) : milliseconds,
             let time = CalendarTime(milliseconds: local)
         else {
-            throw .invalidArgument(operation: Builtin.formatTime.name, reason: "the year is outside 0 to 9999")
+            throw .invalidArgument(
+                operation: Builtin.formatTime.name,
+                reason: "the year is outside the range 0 to 9999"
+            )
         }
         self.scratch.removeAll()
         pattern.append(
@@ -52,7 +55,7 @@ extension Workspace {
         // The clock has cached the period, which the next record probably needs too.
         if zone != nil { self.times.clock = clock }
         guard let result else {
-            throw .invalidArgument(operation: builtin.name, reason: "the year is outside 0 to 9999")
+            throw .invalidArgument(operation: builtin.name, reason: "the year is outside the range 0 to 9999")
         }
         return Value(result)
     }
@@ -94,7 +97,7 @@ extension Workspace {
         let text = try self.text(value, builtin)
         if let known = self.times.clock, text.equals(self.times.clockText) { return known }
         guard let rules = self.limits.timeZones.rules(named: text.string) else {
-            let reason = "there is no time zone \"\(text.string)\" here; \(TimeZones.advice)"
+            let reason = "the time zone \"\(text.string)\" is not available; \(TimeZones.advice)"
             throw .invalidArgument(operation: builtin.name, reason: reason)
         }
         let clock = ZoneClock(rules)
@@ -121,7 +124,7 @@ struct TimeMemory {
     /// The default pattern, which produces `2024-02-29T12:30:00.000Z`.
     static let standardPattern: TimePattern = {
         guard let pattern = try? TimePattern(Array("yyyy-MM-dd'T'HH:mm:ss.SSSXXX".utf8)) else {
-            preconditionFailure("it is a pattern")
+            preconditionFailure("the standard time pattern must be valid")
         }
         return pattern
     }()

@@ -26,7 +26,7 @@ struct TimeZoneReader {
         self.data = data
     }
 
-    private static let damaged = Problem(message: "it is no file of time zones, or damaged; install tzdata again")
+    private static let damaged = Problem(message: "it is not a time zone file, or it is corrupt; reinstall tzdata")
 
     mutating func header() throws(Problem) -> Header {
         guard self.data.count - self.position >= 44, self.data.count <= TimeZoneRules.byteLimit,

@@ -7,8 +7,8 @@ package struct TimeZones: Hashable, Sendable {
     private var rules: [String: TimeZoneRules] = [:]
 
     package static let advice =
-        "write one like \"Europe/Berlin\", \"UTC\" or \"+01:00\"; "
-        + "one that a job computes must be written somewhere in the program"
+        "use a name such as \"Europe/Berlin\", \"UTC\" or \"+01:00\"; a name that a job computes must also appear "
+        + "somewhere in the program"
 
     package init() {}
 

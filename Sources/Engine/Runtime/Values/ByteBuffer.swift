@@ -19,7 +19,7 @@ package struct ByteBuffer: ~Copyable {
     package var bytes: Bytes { unsafe Bytes(start: UnsafePointer(self.start), count: self.count) }
 
     package func slice(_ lower: Int, _ upper: Int) -> Bytes {
-        precondition(lower >= 0 && lower <= upper && upper <= self.count, "no such bytes in the buffer")
+        precondition(lower >= 0 && lower <= upper && upper <= self.count, "the slice is out of the buffer's bounds")
         return self.bytes.slice(lower, upper)
     }
 
@@ -38,12 +38,12 @@ package struct ByteBuffer: ~Copyable {
     }
 
     package mutating func truncate(to count: Int) {
-        precondition(count >= 0 && count <= self.count, "a buffer is only truncated to what it holds")
+        precondition(count >= 0 && count <= self.count, "the new length must be between 0 and the buffer's length")
         self.count = count
     }
 
     mutating func removeFirst(_ count: Int) {
-        precondition(count >= 0 && count <= self.count, "only what a buffer holds is removed")
+        precondition(count >= 0 && count <= self.count, "cannot remove more bytes than the buffer holds")
         self.count -= count
         unsafe self.start.update(from: self.start + count, count: self.count)
     }
@@ -102,7 +102,7 @@ package struct ByteBuffer: ~Copyable {
 
     /// Overwrites four bytes that were appended before.
     package mutating func replace(at offset: Int, littleEndian number: UInt32) {
-        precondition(offset >= 0 && offset + 4 <= self.count, "only what was appended can be replaced")
+        precondition(offset >= 0 && offset + 4 <= self.count, "only bytes that were already appended can be replaced")
         unsafe UnsafeMutableRawPointer(self.start + offset)
             .storeBytes(of: number.littleEndian, as: UInt32.self)
     }

@@ -70,14 +70,15 @@ struct CSVColumnTypes {
         }
         if !marks.isEmpty {
             let options = marks.map { ":decimal \"\(UnicodeScalar($0))\"" }.joined(separator: " or ")
-            advice = "write \(options) to name the decimal separator"
+            advice = "set \(options) to specify the decimal separator"
         } else if type == .integer, !self.isInferred, self.styles[column].float(of: cell) != nil {
-            advice = "write \(self.suggestion(column, as: .float))"
+            advice = "set \(self.suggestion(column, as: .float))"
         } else if type != .boolean, cellClass.loss != .nothing || cellClass.form == .largeInteger {
-            advice = "write \(self.suggestion(column, as: .string)) to keep all of its characters"
+            advice = "set \(self.suggestion(column, as: .string)) to keep all of its characters"
         } else {
             advice =
-                "write :on-error 'skip to leave out such records, or \(self.suggestion(column, as: .string)) to read text"
+                "set :on-error 'skip to skip such records, or \(self.suggestion(column, as: .string)) to read the "
+                + "column as text"
         }
         throw .cell(
             String(cell.string.prefix(80)),
@@ -113,8 +114,9 @@ struct CSVColumnTypes {
             guard let column = schema.columns[name], self.isWanted(name) else { continue }
             if self.types[index] == .float, let cell = column.assumedFraction {
                 let text =
-                    "in the column '\(name)', \(cell) is read as a fraction, but its point might separate thousands; "
-                    + "write :decimal \",\" if it does, or :decimal \".\" if it is the decimal separator"
+                    "in the column '\(name)', \(cell) is read as a decimal fraction, but its point might be a "
+                    + "thousands separator; set :decimal \",\" if it is, or :decimal \".\" if it is the decimal "
+                    + "separator"
                 warnings.report(text, about: "decimal \(name)")
             } else if self.isInferred, let doubt = column.doubt {
                 let text = "the column '\(name)' is read as text, because \(self.text(of: doubt, column: index))"
@@ -127,21 +129,23 @@ struct CSVColumnTypes {
         let asText = self.suggestion(column, as: .string)
         switch doubt {
         case .unknownSeparator(let cell):
-            return "\(cell) is a number only if the decimal separator is known; write :decimal \".\" or :decimal \",\""
+            return "\(cell) can be read as a number only if the decimal separator is known; set :decimal \".\" or "
+                + ":decimal \",\""
         case .bothSeparators(let point, let comma):
-            return "it has both \(point) and \(comma); write its numbers in one way, or write \(asText) to read text"
+            return "it has both \(point) and \(comma); use one number format in the column, or set \(asText) to read "
+                + "it as text"
         case .outliers(let first, let loss, let count, let total, let type):
-            let share = "this concerns \(count) of its \(total) cells"
+            let share = "this affects \(count) of its \(total) cells"
             let asNumbers = self.suggestion(column, as: type)
             switch loss {
             case .nothing:
-                return "\(first) is not a number; \(share); write \(asNumbers) and :on-error 'skip to read numbers and "
-                    + "leave out the other records, or \(asText) to read text"
+                return "\(first) is not a number; \(share); set \(asNumbers) and :on-error 'skip to read numbers and "
+                    + "skip the other records, or \(asText) to read text"
             case .prefix:
-                return "\(first) has a leading zero or plus sign; \(share); write \(asText) to read text, or "
+                return "\(first) has a leading zero or plus sign; \(share); set \(asText) to read text, or "
                     + "\(asNumbers) to read numbers"
             case .digits:
-                return "\(first) has more digits than a number holds; \(share); write \(asText) to read text, or "
+                return "\(first) has more digits than a number can hold; \(share); set \(asText) to read text, or "
                     + "\(self.suggestion(column, as: .float)) to round it"
             }
         }

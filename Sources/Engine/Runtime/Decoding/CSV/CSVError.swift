@@ -38,36 +38,36 @@ extension CSVError: CustomStringConvertible {
         case .textAfterQuote(let offset, let isEscaped):
             "text follows a closing quote at byte \(offset); "
                 + (isEscaped
-                    ? "write :escape \"\\\\\" if quotes inside of fields have a backslash before them"
-                    : "double the quotes inside of fields, or \(Self.quoteAdvice)")
+                    ? "set :escape \"\\\\\" if quotes inside fields are escaped with a backslash"
+                    : "double the quotes inside fields, or \(Self.quoteAdvice)")
         case .unclosedQuote(let offset):
-            "the file ends inside of a quoted field of the record that begins at byte \(offset); close the quote, or "
+            "the file ends inside a quoted field of the record that starts at byte \(offset); close the quote, or "
                 + Self.quoteAdvice
         case .fieldCount(let expected, let actual, let headerLine): Self.text(expected, actual, headerLine)
         case .recordTooLong(let offset, let limitBytes):
-            "can't read the CSV record at byte \(offset): it is longer than \(limitBytes) bytes; "
-                + "look for a quote that isn't closed, or \(Self.quoteAdvice)"
-        case .lineTooLong(let limitBytes): "the line is longer than \(limitBytes) bytes; is it really a file of CSV?"
+            "cannot read the CSV record at byte \(offset): it is longer than \(limitBytes) bytes; check for an "
+                + "unclosed quote, or \(Self.quoteAdvice)"
+        case .lineTooLong(let limitBytes): "the line is longer than \(limitBytes) bytes; check that the file is CSV"
         case .missingColumn(let name, let names, let nearest, let separator): Self.text(name, names, nearest, separator)
         case .untypedColumn(let name, let names):
-            "can't give the column '\(name)' its type: there is none in the header, which has \(Self.list(names)); "
-                + "mend :types"
+            "cannot set the type of the column '\(name)': it is not in the header, which has \(Self.list(names)); "
+                + "correct :types"
         case .bareCarriageReturn(let offset):
-            "can't read the CSV header: some lines end in a bare carriage return (the first at byte \(offset)), and others in "
-                + "newlines; make them all newlines, for instance with tr '\\r' '\\n'"
+            "cannot read the CSV header: some lines end in a bare carriage return (the first at byte \(offset)), and "
+                + "others in newlines; convert them all to newlines, for example with tr '\\r' '\\n'"
         case .headerTooLong(let limitBytes):
-            "can't read the CSV header: it is longer than \(limitBytes) bytes; look for a quote that isn't closed"
+            "cannot read the CSV header: it is longer than \(limitBytes) bytes; check for an unclosed quote"
         case .cell(let text, let column, let type, let isInferred, let advice):
-            "'\(text)' in the column '\(column)' is no \(type.rawValue)"
-                + (isInferred ? ", which is the type that was inferred from earlier records" : "") + "; \(advice)"
+            "'\(text)' in the column '\(column)' is not a valid \(type.rawValue)"
+                + (isInferred ? ", the type that was inferred from earlier records" : "") + "; \(advice)"
         case .inferredMessage:
-            "can't infer the types of messages, which come one by one; name them, as in :types {:price 'float}, or without "
-                + "a header :types {:column2 'float}"
-        case .outOfMemory: "the values of the record are larger than the memory limit; make the record smaller"
+            "cannot infer column types for messages, because they arrive one at a time; declare the types, as in "
+                + ":types {:price 'float}, or :types {:column2 'float} if there is no header"
+        case .outOfMemory: "the values of the record exceed the memory limit; make the record smaller"
         }
     }
 
-    private static let quoteAdvice = "write :quote false if quotes are ordinary characters"
+    private static let quoteAdvice = "set :quote false if quotes are ordinary characters"
 
     /// Returns a separator as a string literal for use in a program.
     static func literal(_ separator: UInt8) -> String {
@@ -76,22 +76,22 @@ extension CSVError: CustomStringConvertible {
 
     private static func text(_ expected: Int, _ actual: Int, _ headerLine: Int?) -> String {
         let fields = actual == 1 ? "1 field" : "\(actual) fields"
-        let start = "it has \(fields) and the header names \(expected)"
+        let start = "the record has \(fields) but the header has \(expected)"
         if let headerLine {
-            return "\(start); if the names are in line \(headerLine) write :skip \(headerLine - 1)"
+            return "\(start); if the column names are on line \(headerLine), set :skip \(headerLine - 1)"
         }
         return actual < expected
-            ? "\(start); give it as many, or write :short-rows true if those at the end may be missing"
-            : "\(start); give it as many, and put fields with separators in quotes"
+            ? "\(start); add the missing fields, or set :short-rows true if trailing fields may be missing"
+            : "\(start); remove the extra fields, or quote the fields that contain a separator"
     }
 
     private static func text(_ name: String, _ names: [String], _ nearest: String?, _ separator: UInt8?) -> String {
         var text = "there is no column '\(name)': the header has \(self.list(names))"
         if let separator {
-            return "\(text); write :separator \(Self.literal(separator)) if that separates them"
+            return "\(text); set :separator \(Self.literal(separator)) if that is the field separator"
         }
         if let nearest { text += "; did you mean '\(nearest)'?" }
-        return text + " If files may lack it, say what stands for it: (get row \(CSVHeader.literal(name)) nil)"
+        return text + " If the column is optional, give a default value: (get row \(CSVHeader.literal(name)) nil)"
     }
 
     /// The maximum number of names to list.

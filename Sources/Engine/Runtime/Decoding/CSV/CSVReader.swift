@@ -106,7 +106,7 @@ package struct CSVReader: ~Copyable {
     ///     resource.
     /// - Throws: An error that makes the resource unusable, such as a missing column.
     package mutating func begin(_ block: Bytes, at offset: Int64, isHead: Bool = false) throws(CSVError) {
-        precondition(self.index == self.block.count, "a block is begun when the one before is exhausted")
+        precondition(self.index == self.block.count, "the previous block must be exhausted before the next one starts")
         self.blockOffset = offset
         self.block = block
         self.index = 0
@@ -161,7 +161,7 @@ package struct CSVReader: ~Copyable {
 
     /// Reads the last record of the resource if it has no line terminator.
     package mutating func finishResource() throws(CSVError) -> CSVStep {
-        precondition(self.index == self.block.count, "a resource is finished when its last block is exhausted")
+        precondition(self.index == self.block.count, "the last block must be exhausted before the resource is finished")
         if let line = self.total.text { self.context.reportTotal(line) }
         self.releaseCarry()
         guard self.carry.count > 0 else { return .exhausted }
