@@ -1,10 +1,12 @@
 package import FluentSyntax
 
-/// Values for their way, or for the disk.
+/// The encoding of values for transmission or storage.
 extension Value {
-    /// The value as it is; `noun` is what it is: `a message`.
+    /// Encodes the value.
     ///
-    /// - Throws: It holds what can't be stored, or is too large.
+    /// `noun` describes it in errors, for example `a message`.
+    ///
+    /// Throws if the value contains something that cannot be stored, or is too large.
     package func encoded(
         for builtin: Builtin,
         _ noun: String,
@@ -20,9 +22,9 @@ extension Value {
         return try Self.checked(buffer, DataLimits.valueBytes, for: builtin, noun, at: range)
     }
 
-    /// A message or a state that stays in its program: it may hold functions that have names.
+    /// Encodes a message or state that stays within its program, and so may contain named functions.
     ///
-    /// - Throws: It holds what can't be stored, or is too large.
+    /// Throws if the value contains something that cannot be stored, or is too large.
     func encodedForActors(by builtin: Builtin, _ noun: String, at range: SourceRange) throws(EvaluationError) -> [UInt8]
     {
         var buffer = ByteBuffer(capacity: 64)
@@ -30,7 +32,8 @@ extension Value {
             try ValueCodec.encodeNamingFunctions(self, into: &buffer)
         } catch .notStorable(.function) {
             let reason =
-                "\(noun) holds a function without a name: give it one with define at the top level, and send what it captures as values"
+                "\(noun) contains an anonymous function: name it with define at the top level, and send the variables "
+                + "that it captures as values"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         } catch {
             throw EvaluationError(
@@ -41,9 +44,9 @@ extension Value {
         return try Self.checked(buffer, DataLimits.valueBytes, for: builtin, noun, at: range)
     }
 
-    /// Its canonical form: the same for equal values.
+    /// Returns the canonical key encoding, which is identical for equal values.
     ///
-    /// - Throws: It holds what can't be a key, or is too large.
+    /// Throws if the value contains something that cannot be a key, or is too large.
     func encodedKey(for builtin: Builtin, at range: SourceRange) throws(EvaluationError) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 32)
         do {
@@ -62,7 +65,7 @@ extension Value {
         at range: SourceRange
     ) throws(EvaluationError) -> [UInt8] {
         guard buffer.count <= limitBytes else {
-            let reason = "\(noun) would take \(buffer.count) bytes, and may take \(limitBytes): divide it"
+            let reason = "\(noun) is \(buffer.count) bytes, but the limit is \(limitBytes): split it into smaller parts"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return buffer.bytes.array
@@ -72,12 +75,12 @@ extension Value {
 extension ValueCodec {
     package static let encodingOfTrue = [Mark.true]
 
-    /// Of a text, as a value and as a key.
+    /// Returns the encoding of a string, which is the same as a value and as a key.
     package static func encoding(ofText text: String) -> [UInt8] { [Mark.string] + Array(text.utf8) }
 }
 
 extension Value {
-    /// Text of the build itself.
+    /// Creates a value from a static string.
     init(_ tag: Tag, lasting text: StaticString) {
         unsafe self.init(tag, text: UnsafeRawPointer(text.utf8Start), count: text.utf8CodeUnitCount)
     }

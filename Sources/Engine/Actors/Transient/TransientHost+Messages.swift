@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// `!`, `?` and `await` in an actor that isn't durable.
+/// The implementation of `!`, `?` and `await` for transient actors.
 extension TransientHost {
-    /// The ``ActorQuestion/client`` of what `?` gives here.
+    /// The ``ActorQuestion/client`` of the requests that `?` returns in a transient actor.
     private static var client: Int64 { -2 }
 
     @inline(__always)
@@ -13,20 +13,22 @@ extension TransientHost {
     @inline(never)
     private static func overload(at range: SourceRange) -> EvaluationError {
         let message =
-            "overloaded: \(ActorLimits.waitingBytes >> 20) MiB of messages wait on this node; send no faster than "
-            + "actors work: ask one of them now and then, and await its answer"
+            "overloaded: \(ActorLimits.waitingBytes >> 20) MiB of messages are queued on this node; send no faster "
+            + "than the actors can process: periodically send one of them a request and await the reply"
         return EvaluationError(.host(message: message), at: range)
     }
 
     func checkTimers(at range: SourceRange) throws(EvaluationError) {
         guard !self.world.hasRoomForTimers else { return }
         let message =
-            "can't set a timer: those of this node take \(ActorLimits.transientBytes >> 30) GiB; set the next one of an "
-            + "actor when the last has come"
+            "cannot set a timer: the timers on this node already use \(ActorLimits.transientBytes >> 30) GiB; set an "
+            + "actor's next timer only after its previous one has fired"
         throw EvaluationError(.host(message: message), at: range)
     }
 
-    /// - Returns: False where ``base`` has to send it, or to say what is wrong.
+    /// Sends a message on the fast path.
+    ///
+    /// Returns false if ``base`` must send it or report the error.
     mutating func send(
         _ message: Value,
         to target: Value,
@@ -63,7 +65,7 @@ extension TransientHost {
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
         try self.checkCount(.send, at: range)
-        // The room behind the letters is at hand.
+        // Use the space after the last row as a scratch buffer.
         let start = self.letters.rows.count
         defer { self.letters.rows.truncate(to: start) }
         guard (try? ValueCodec.encodeNamingFunctions(value, into: &self.letters.rows)) != nil,
@@ -86,7 +88,7 @@ extension TransientHost {
         }
     }
 
-    /// - Returns: The question, for `await`.
+    /// Sends a request and returns the value to pass to `await`.
     mutating func ask(
         _ arguments: UnsafeBufferPointer<Value>,
         at range: SourceRange,
@@ -129,7 +131,9 @@ extension TransientHost {
         }
     }
 
-    /// `await`: it suspends the clause, and is performed again when there are news.
+    /// Implements `await`.
+    ///
+    /// The first call suspends the clause, and the call is repeated when the awaited event arrives.
     mutating func answer(
         to question: Value,
         at range: SourceRange,
@@ -151,7 +155,8 @@ extension TransientHost {
         guard let asked = ActorQuestion(question), asked.client == Self.client,
             let receiver = self.questions.removeValue(forKey: asked.number)
         else {
-            let reason = "an actor waits once for a question that the same clause has asked: write (await (? actor …))"
+            let reason =
+                "an actor can await a request only once, and only in the clause that sent it: write (await (? actor …))"
             throw EvaluationError(.invalidArgument(operation: Builtin.await.name, reason: reason), at: range)
         }
         throw self.suspension(for: .answer(question: asked.number, receiver: receiver), at: range)

@@ -1,10 +1,12 @@
-/// Why a line or a message isn't a record of JSON, with what was found there.
+/// The error for a line or message that is not a JSON record, including the text that was found instead.
 struct JSONRecordError: Error, CustomStringConvertible {
     private let error: JSONError
     private let found: String?
     private let isLine: Bool
 
-    /// `isLine`: whether the record is a line of a file, and not a message.
+    /// Creates an error.
+    ///
+    /// `isLine` indicates whether the record is a line of a file rather than a message.
     init(_ error: JSONError, in record: Bytes, isLine: Bool) {
         self.error = error
         self.isLine = isLine
@@ -14,11 +16,11 @@ struct JSONRecordError: Error, CustomStringConvertible {
         }
     }
 
-    /// Bytes that are shown of what was found.
+    /// The number of bytes of the offending text that are shown.
     private static let shownBytes = 12
 
     private static func found(at offset: Int, in record: Bytes) -> String {
-        guard offset < record.count else { return "its end" }
+        guard offset < record.count else { return "the end of the input" }
         let shown = record.slice(offset, min(record.count, offset + Self.shownBytes)).string
         let text = String(shown.prefix { !$0.isNewline && $0 != "\u{FFFD}" })
         return text.isEmpty ? "byte \(record[offset])" : "'\(text)'"
@@ -26,6 +28,6 @@ struct JSONRecordError: Error, CustomStringConvertible {
 
     var description: String {
         guard let found = self.found else { return "\(self.error)" }
-        return "\(self.error), found \(found); one JSON value a \(self.isLine ? "line" : "message") is expected"
+        return "\(self.error), found \(found); expected one JSON value per \(self.isLine ? "line" : "message")"
     }
 }

@@ -1,8 +1,10 @@
 internal import FluentSyntax
 
-/// Functions that travel by their names.
+/// Support for functions that are serialised by name.
 extension Machine where Host: ~Copyable {
-    /// Sets a global; a closure that has no name yet gets that of the global.
+    /// Sets a global.
+    ///
+    /// A closure that has no name yet takes the name of the global.
     mutating func define(_ slot: Int, as value: Value) throws(Code) {
         var value = value.isOnlyName ? self.function(calledLike: value) ?? value : value
         if value.has(.function), value.closureName == nil {
@@ -15,7 +17,9 @@ extension Machine where Host: ~Copyable {
         unsafe self.globals[slot] = value
     }
 
-    /// What a function stands for that is only a name; nil where this program has none of that name.
+    /// Resolves a function that is only a name.
+    ///
+    /// Returns nil if this program has no function of that name.
     func function(calledLike other: Value) -> Value? {
         guard let name = other.functionName else { return nil }
         if let defined = self.program.namedFunctions[name] ?? self.global(name) {
@@ -28,11 +32,12 @@ extension Machine where Host: ~Copyable {
     func resolved(_ function: Value) throws(Code) -> Value {
         if let found = self.function(calledLike: function) { return found }
         let advice =
-            "define it in this version of the program, with its globals above the first use of actors or data; those may take "
-            + "at most \(MachineLimits.namedFunctionBytes >> 10) KiB, and hold no job or connector"
+            "define it in this version of the program, and define the globals that it uses before the first use of "
+            + "actors or data; those globals may take at most \(MachineLimits.namedFunctionBytes >> 10) KiB, and "
+            + "must not contain a job or connector"
         throw .invalidArgument(
             operation: "call",
-            reason: "no function is called \(function.functionName ?? "so"): \(advice)"
+            reason: "there is no function named \(function.functionName ?? "(unknown)"): \(advice)"
         )
     }
 }

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// Code that is run until what it has read still holds when it is committed.
+/// Transactions, which are retried until their reads are still valid at commit.
 extension Machine where Host: ~Copyable {
     @inline(never)
     mutating func performTransaction(_ i: Instruction, _ registers: Registers) throws(Code) {
@@ -9,7 +9,7 @@ extension Machine where Host: ~Copyable {
             switch i.opcode {
             case .beginTransaction:
                 guard let builtin = Builtin(rawValue: UInt16(i.extra)) else {
-                    preconditionFailure("the compiler writes builtins only")
+                    preconditionFailure("the compiler emits only valid builtins")
                 }
                 try self.host.beginTransaction(registers[i.a], for: builtin, at: range)
             case .endTransaction:
@@ -31,6 +31,6 @@ extension Machine where Host: ~Copyable {
         }
     }
 
-    /// What the last one took doesn't count: an endless loop may have come of what isn't so any more.
+    /// Resets the step budget for a retry, because stale data may have sent the previous attempt into an endless loop.
     private mutating func beginNextTry() { self.workspace.allStepsLeft = self.workspace.limits.steps }
 }

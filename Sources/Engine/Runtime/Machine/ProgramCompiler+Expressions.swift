@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Expressions whose order of evaluation is the order of their instructions.
+/// The compilation of expressions, whose instructions are emitted in evaluation order.
 extension ProgramCompiler {
-    /// Compiles an expression as the last of a function: its value is returned.
+    /// Compiles an expression in tail position, so that its value is returned.
     mutating func compileTail(_ expression: Expression, in builder: inout FunctionBuilder) throws(CompilationError) {
         switch expression.kind {
         case .let(let bindings, let body):
@@ -42,7 +42,7 @@ extension ProgramCompiler {
         builder.emit(Instruction(.returnValue, a: register), expression.range)
     }
 
-    /// Compiles an expression into a register, or for its effects only.
+    /// Compiles an expression into a register, or only for its effects if `destination` is nil.
     mutating func compile(
         _ expression: Expression,
         to destination: Int?,
@@ -102,7 +102,7 @@ extension ProgramCompiler {
         }
     }
 
-    /// Expressions with functions of their own.
+    /// Compiles the kinds of expression that have dedicated methods.
     private mutating func compileForm(
         _ expression: Expression,
         to destination: Int?,
@@ -135,13 +135,15 @@ extension ProgramCompiler {
             throw CompilationError(
                 "nested-job",
                 "a job can only be defined at the top level of a program",
-                help: "move it out of the expression that surrounds it",
+                help: "move it out of the enclosing expression",
                 at: range
             )
         }
     }
 
-    /// The register of an expression's value: that of the variable itself where it is one.
+    /// Returns a register that holds an expression's value.
+    ///
+    /// For a variable, it is the variable's own register.
     mutating func operand(
         _ expression: Expression,
         in builder: inout FunctionBuilder
@@ -163,7 +165,7 @@ extension ProgramCompiler {
         case .register(let known): builder.move(known, to: register, range)
         case .captured(let slot): builder.emit(Instruction(.loadCaptured, a: register, b: slot), range)
         case .constant(let index): self.load(index, to: register, in: &builder, range)
-        case nil: preconditionFailure("\(variable.name) is bound or captured before it is used")
+        case nil: preconditionFailure("\(variable.name) must be bound or captured before it is used")
         }
     }
 
@@ -222,7 +224,7 @@ extension ProgramCompiler {
         builder.land(end)
     }
 
-    /// `and`, `or`: the deciding value.
+    /// Compiles `and` or `or`, whose result is the value that decides it.
     private mutating func compileChain(
         _ expressions: [Expression],
         stopsOn opcode: Opcode,
@@ -301,7 +303,7 @@ extension ProgramCompiler {
         guard entries.count * 2 <= Self.registersPerCallLimit else {
             throw CompilationError(
                 "map-too-large",
-                "a map is written with at most \(Self.registersPerCallLimit / 2) entries",
+                "a map literal may have at most \(Self.registersPerCallLimit / 2) entries",
                 help: "build it with merge or assoc",
                 at: range
             )

@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Builtins that need nothing but their arguments and memory.
+/// The builtins that need only their arguments and memory.
 ///
-/// Arguments are values of this record, evaluated, none of them a stream; their number is right.
+/// The arguments are evaluated values of the current record. None is a stream, and their number has been checked.
 extension Workspace {
     mutating func perform(_ builtin: Builtin, _ arguments: Elements) throws(Code) -> Value {
         switch builtin {
@@ -36,10 +36,10 @@ extension Workspace {
             try self.performCalendar(builtin, arguments)
         // Calls are lowered to closures, but a stored function from another version of the program can have this name.
         case .fnil:
-            throw .invalidArgument(operation: builtin.name, reason: "it can only be called by its name")
+            throw .invalidArgument(operation: builtin.name, reason: "it can only be called directly by name")
         // The compiler expands builtins that call functions, and the machine routes those with effects.
         default:
-            preconditionFailure("\(builtin.name) isn't performed here")
+            preconditionFailure("\(builtin.name) is not performed here")
         }
     }
 
@@ -59,7 +59,7 @@ extension Workspace {
         case .isKeyword: Value(value.has(.keyword))
         case .isSymbol: Value(value.has(.symbol))
         case .isPermanentFailure:
-            // What `catch` and `on-failure` get.
+            // The argument is the map that `catch` and `on-failure` receive.
             Value(
                 value.has(.map)
                     && value.entry("error").map { $0.isText && EvaluationError.Code.isPermanent($0.text.string) }
@@ -125,10 +125,10 @@ extension Workspace {
                 let reason = "JSON nested deeper than \(JSONReader.depthLimit) levels at byte \(offset)"
                 throw .invalidArgument(operation: Builtin.parseJSON.name, reason: reason)
             case .continues(let offset):
-                let reason = "this isn't JSON: byte \(offset) should be the end of the text"
+                let reason = "invalid JSON at byte \(offset): expected the end of the text"
                 throw .invalidArgument(operation: Builtin.parseJSON.name, reason: reason)
             case .unexpected(let offset, let expected):
-                let reason = "this isn't JSON: byte \(offset) should be \(expected)"
+                let reason = "invalid JSON at byte \(offset): expected \(expected)"
                 throw .invalidArgument(operation: Builtin.parseJSON.name, reason: reason)
             }
         }

@@ -1,4 +1,4 @@
-/// Bytes that grow at the end: encoded values, rendered text.
+/// A growable byte buffer, used for encoded values and formatted text.
 @safe
 package struct ByteBuffer: ~Copyable {
     package private(set) var count = 0
@@ -14,12 +14,12 @@ package struct ByteBuffer: ~Copyable {
         unsafe self.start.deallocate()
     }
 
-    /// What was appended so far: valid until the next append.
+    /// The contents of the buffer, which are valid until the next append.
     @inline(__always)
     package var bytes: Bytes { unsafe Bytes(start: UnsafePointer(self.start), count: self.count) }
 
     package func slice(_ lower: Int, _ upper: Int) -> Bytes {
-        precondition(lower >= 0 && lower <= upper && upper <= self.count, "no such bytes in the buffer")
+        precondition(lower >= 0 && lower <= upper && upper <= self.count, "the slice is out of the buffer's bounds")
         return self.bytes.slice(lower, upper)
     }
 
@@ -28,7 +28,7 @@ package struct ByteBuffer: ~Copyable {
         self.count = 0
     }
 
-    /// Forgets everything, and gives memory back that is more than `capacityLimit`.
+    /// Empties the buffer, and shrinks its capacity to at most `capacityLimit`.
     package mutating func removeAll(capacityLimit: Int) {
         self.count = 0
         guard self.capacity > capacityLimit else { return }
@@ -38,17 +38,17 @@ package struct ByteBuffer: ~Copyable {
     }
 
     package mutating func truncate(to count: Int) {
-        precondition(count >= 0 && count <= self.count, "a buffer is only truncated to what it holds")
+        precondition(count >= 0 && count <= self.count, "the new length must be between 0 and the buffer's length")
         self.count = count
     }
 
     mutating func removeFirst(_ count: Int) {
-        precondition(count >= 0 && count <= self.count, "only what a buffer holds is removed")
+        precondition(count >= 0 && count <= self.count, "cannot remove more bytes than the buffer holds")
         self.count -= count
         unsafe self.start.update(from: self.start + count, count: self.count)
     }
 
-    /// Makes room for so many more bytes.
+    /// Reserves capacity for `more` additional bytes.
     @inline(__always)
     package mutating func reserve(_ more: Int) {
         if self.count &+ more > self.capacity { self.grow(more) }
@@ -80,7 +80,7 @@ package struct ByteBuffer: ~Copyable {
         }
     }
 
-    /// Little endian, not aligned.
+    /// Appends an integer in little-endian order, without alignment.
     @inline(__always)
     package mutating func append<Number: FixedWidthInteger>(littleEndian number: Number) {
         let size = MemoryLayout<Number>.size
@@ -90,17 +90,19 @@ package struct ByteBuffer: ~Copyable {
         self.count &+= size
     }
 
-    /// Where the next byte belongs: as many may be written there as ``reserve(_:)`` made room for.
+    /// The address of the next byte.
+    ///
+    /// The caller may write there as many bytes as it has reserved with ``reserve(_:)``.
     @inline(__always)
     var end: UnsafeMutablePointer<UInt8> { unsafe self.start + self.count }
 
-    /// Takes what was written at ``end``, up to there.
+    /// Extends the buffer to include the bytes that were written at ``end``, up to the given address.
     @inline(__always)
     mutating func accept(upTo end: UnsafeMutablePointer<UInt8>) { self.count = unsafe end - self.start }
 
     /// Overwrites four bytes that were appended before.
     package mutating func replace(at offset: Int, littleEndian number: UInt32) {
-        precondition(offset >= 0 && offset + 4 <= self.count, "only what was appended can be replaced")
+        precondition(offset >= 0 && offset + 4 <= self.count, "only bytes that were already appended can be replaced")
         unsafe UnsafeMutableRawPointer(self.start + offset)
             .storeBytes(of: number.littleEndian, as: UInt32.self)
     }

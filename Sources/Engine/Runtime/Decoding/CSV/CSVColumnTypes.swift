@@ -9,13 +9,14 @@ struct CSVColumnTypes {
     private let isInferred: Bool
     private let hasInferredStyles: Bool
 
-    /// The columns that the program reads, or nil for all.
+    /// The columns that the program reads, or nil if it reads all of them.
     private let wanted: [CSVColumn]?
 
-    /// A suggested `:types` map lists at most this many columns.
+    /// The maximum number of columns in a suggested `:types` map.
     private static let suggestionLimit = 100
 
-    /// Gives each column the type that the program names, or else the one in `schema`, which also has the number styles.
+    /// Assigns each column the type that the program declares, or else its type in `schema`, which also supplies the
+    /// number styles.
     init(_ dialect: CSVDialect, names: [String], wanted: [CSVColumn]?, schema: TableSchema?, separator: UInt8) {
         if case .named(let named) = dialect.types {
             var types = names.map { _ in CSVCellType.string }
@@ -35,7 +36,9 @@ struct CSVColumnTypes {
         self.wanted = wanted
     }
 
-    /// The value of a cell, which is nil if it is empty and its column is not text.
+    /// Returns the typed value of a cell.
+    ///
+    /// An empty cell is nil unless its column is text.
     @inline(__always)
     func value(_ text: Value, column: Int) throws(CSVError) -> Value {
         guard column < self.types.count, self.types[column] != .string else { return text }
@@ -67,14 +70,15 @@ struct CSVColumnTypes {
         }
         if !marks.isEmpty {
             let options = marks.map { ":decimal \"\(UnicodeScalar($0))\"" }.joined(separator: " or ")
-            advice = "write \(options) to name the decimal separator"
+            advice = "set \(options) to specify the decimal separator"
         } else if type == .integer, !self.isInferred, self.styles[column].float(of: cell) != nil {
-            advice = "write \(self.suggestion(column, as: .float))"
+            advice = "set \(self.suggestion(column, as: .float))"
         } else if type != .boolean, cellClass.loss != .nothing || cellClass.form == .largeInteger {
-            advice = "write \(self.suggestion(column, as: .string)) to keep all of its characters"
+            advice = "set \(self.suggestion(column, as: .string)) to keep all of its characters"
         } else {
             advice =
-                "write :on-error 'skip to leave out such records, or \(self.suggestion(column, as: .string)) to read text"
+                "set :on-error 'skip to skip such records, or \(self.suggestion(column, as: .string)) to read the "
+                + "column as text"
         }
         throw .cell(
             String(cell.string.prefix(80)),
@@ -85,12 +89,12 @@ struct CSVColumnTypes {
         )
     }
 
-    /// Reads a long number, or a fraction that follows integers in input that could not be read ahead.
+    /// Parses a long number, or a fraction that follows integers in input that could not be scanned in advance.
     private func number(_ cell: Bytes, _ cellClass: CellClass, column: Int) -> Value? {
         guard cellClass.loss == .nothing else { return nil }
         var style = self.styles[column]
         if style == .plain, self.types[column] == .integer, self.separator == UInt8(ascii: ";") {
-            // Such files often have decimal commas, so only a cell that shows its own style is safe.
+            // Such files often use decimal commas, so only a cell whose style is unambiguous is safe.
             guard !cellClass.hasAmbiguousPoint else { return nil }
             style = cellClass.requiredStyle ?? style
         }
@@ -104,14 +108,15 @@ struct CSVColumnTypes {
 
     // MARK: Warnings
 
-    /// Warns about the columns that the program reads and whose types are in doubt.
+    /// Warns about the columns that the program reads and whose types are uncertain.
     func reportDoubts(of schema: TableSchema, to warnings: DataWarnings) {
         for (index, name) in self.names.enumerated() {
             guard let column = schema.columns[name], self.isWanted(name) else { continue }
             if self.types[index] == .float, let cell = column.assumedFraction {
                 let text =
-                    "in the column '\(name)', \(cell) is read as a fraction, but its point might separate thousands; "
-                    + "write :decimal \",\" if it does, or :decimal \".\" if it is the decimal separator"
+                    "in the column '\(name)', \(cell) is read as a decimal fraction, but its point might be a "
+                    + "thousands separator; set :decimal \",\" if it is, or :decimal \".\" if it is the decimal "
+                    + "separator"
                 warnings.report(text, about: "decimal \(name)")
             } else if self.isInferred, let doubt = column.doubt {
                 let text =
@@ -125,12 +130,13 @@ struct CSVColumnTypes {
         let asText = self.suggestion(column, as: .string)
         switch doubt {
         case .unknownSeparator(let cell):
-            let advice = self.decimalAdvice ?? "other columns use both separators, so write \(asText) to read text"
-            return "\(cell) is a number only if the decimal separator is known; \(advice)"
+            let advice = self.decimalAdvice ?? "other columns use both separators, so set \(asText) to read text"
+            return "\(cell) can be read as a number only if the decimal separator is known; \(advice)"
         case .bothSeparators(let point, let comma):
-            return "it has both \(point) and \(comma); write its numbers in one way, or write \(asText) to read text"
+            return "it has both \(point) and \(comma); use one number format in the column, or set \(asText) to read "
+                + "it as text"
         case .outliers(let first, let loss, let count, let total, let type):
-            let share = "this concerns \(count) of its \(total) cells"
+            let share = "this affects \(count) of its \(total) cells"
             // Named types end all warnings, so the advice covers the other columns that have the same problem.
             let asNumbers = self.suggestion(
                 column,
@@ -139,13 +145,13 @@ struct CSVColumnTypes {
             )
             switch loss {
             case .nothing:
-                return "\(first) is not a number; \(share); write \(asNumbers) and :on-error 'skip to read numbers and "
-                    + "leave out the other records, or \(asText) to read text"
+                return "\(first) is not a number; \(share); set \(asNumbers) and :on-error 'skip to read numbers and "
+                    + "skip the other records, or \(asText) to read text"
             case .prefix:
-                return "\(first) has a leading zero or plus sign; \(share); write \(asText) to read text, or "
+                return "\(first) has a leading zero or plus sign; \(share); set \(asText) to read text, or "
                     + "\(asNumbers) to read numbers"
             case .digits:
-                return "\(first) has more digits than a number holds; \(share); write \(asText) to read text, or "
+                return "\(first) has more digits than a number can hold; \(share); set \(asText) to read text, or "
                     + "\(self.suggestion(column, as: .float)) to round it"
             }
         }
@@ -156,7 +162,7 @@ struct CSVColumnTypes {
         let floats = self.names.indices.filter { self.types[$0] == .float && self.isWanted(self.names[$0]) }
         let used = Set(floats.map { self.styles[$0] })
         let marks = (used.contains(.comma) ? [] : ["."]) + (used.contains(.point) ? [] : [","])
-        return marks.isEmpty ? nil : "write " + marks.map { ":decimal \"\($0)\"" }.joined(separator: " or ")
+        return marks.isEmpty ? nil : "set " + marks.map { ":decimal \"\($0)\"" }.joined(separator: " or ")
     }
 
     /// The numeric types of the columns that are text only because a few of their cells are not numbers.
@@ -170,7 +176,7 @@ struct CSVColumnTypes {
         self.wanted?.contains { CSVHeader.trimmed($0.name) == name } ?? true
     }
 
-    /// The option that changes the type of one column and keeps the types of the others, except for those in `changed`.
+    /// Returns the option that sets the type of one column and of those in `changed`, and keeps the other types.
     private func suggestion(_ column: Int, as type: CSVCellType, others changed: [String: CSVCellType] = [:]) -> String
     {
         let types = zip(self.names, self.types).map { changed[$0] ?? $1 }
@@ -179,14 +185,14 @@ struct CSVColumnTypes {
         }
         let entries = [(column, type)] + others.prefix(Self.suggestionLimit).map { ($0, types[$0]) }
         let text = entries.map { "\(CSVHeader.literal(self.names[$0.0])) '\($0.1.rawValue)" }.joined(separator: " ")
-        // Named types guess the decimal separator for each file by itself.
+        // With declared types, the decimal separator is guessed separately for each file.
         let styles = Set(entries.filter { $0.1 != .string }.map { self.styles[$0.0] })
         return ":types {\(text)}" + (self.hasInferredStyles && styles == [.comma] ? " :decimal \",\"" : "")
     }
 }
 
 extension CSVCellType {
-    /// The value of a cell of a column for which the program names this type.
+    /// Parses a cell of a column for which the program declares this type.
     func value(of text: Bytes, _ style: CSVNumberStyle) -> Value? {
         switch self {
         case .string: Value(.string, text: text)
