@@ -1,10 +1,10 @@
 import Engine
 import JobPlan
 
-/// Reads whatever bytes libFuzzer comes up with as a CSV file: in one block, in blocks of a size that the second byte says, and
-/// in two parts, cut in the middle.
+/// Parses the fuzzer's input as a CSV file in three ways: as one block, in blocks whose size the second byte sets, and
+/// as two halves.
 ///
-/// None of it may trap, and all must find the same records. The first byte says how the file is written.
+/// Nothing may trap, and all three must find the same records. The first byte selects the dialect.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzCSV(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 2 else { return 0 }
@@ -16,7 +16,7 @@ public func fuzzCSV(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     if options & 8 != 0 { dialect.allowsShortRows = true }
     if options & 16 != 0 { dialect.types = .inferred }
     if options & 32 != 0 { dialect.quotes = false }
-    // What a file shows of itself, each in a way of its own.
+    // Exercise dialect detection. Its results depend on the input that it sees, so they are not compared.
     _ = records(of: text, dialect, cut: text.count, isMessage: false)
     if options & 16 != 0 {
         checkEvidence(text)
@@ -41,7 +41,7 @@ private func checkEvidence(_ text: Bytes) {
     precondition(TableEvidence(bytes: evidence.bytes) == evidence, "evidence changes when it is encoded")
 }
 
-/// Checks that two parts have the records of the whole.
+/// Checks that reading the text in two parts yields the same records as reading it whole.
 private func checkParts(of text: Bytes, _ dialect: CSVDialect, _ whole: [[UInt8]]) {
     let edge = text.count / 2
     var syntax = CSVSyntax()
@@ -56,7 +56,7 @@ private func checkParts(of text: Bytes, _ dialect: CSVDialect, _ whole: [[UInt8]
     precondition(parts == whole, "what is found depends on where the file is cut")
 }
 
-/// Everything that a reader answers, as bytes.
+/// Returns every record and error that a reader produces, as bytes.
 private func records(
     of text: Bytes,
     _ dialect: CSVDialect,
@@ -95,7 +95,7 @@ private func show(_ step: CSVStep, _ reader: borrowing CSVReader, _ arena: inout
     var text = ValueText()
     do throws(CSVError) {
         let value = try reader.value(in: &arena)
-        // A value without collections can always be shown.
+        // Formatting a value without collections cannot fail.
         try? text.append(value, to: &buffer)
     } catch {
         return Array("\(place)\(error)".utf8)

@@ -1,9 +1,10 @@
 import CoreTypes
 import Credentials
 
-/// Gives what libFuzzer comes up with to everything that reads credentials of others.
+/// Passes the fuzzer's input to one of the parsers of untrusted credentials.
 ///
-/// The first byte chooses. None of it may trap, what is read is written as it came, and nothing made up is believed.
+/// The first byte selects the parser. Nothing may trap, accepted input must round-trip, and no forged credential may be
+/// accepted.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzCredentials(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 0 else { return 0 }

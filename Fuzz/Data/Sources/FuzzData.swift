@@ -2,10 +2,10 @@ import ClusterCore
 import CoreTypes
 import DataCore
 
-/// Has stores of exact data do what libFuzzer comes up with: entries of their log, questions, and parts of snapshots.
+/// Applies the fuzzer's input to transactional stores as log entries, queries and snapshot parts.
 ///
-/// None of it may trap: what one replica doesn't survive, no replica does. What is understood is written as it was read. A store that
-/// comes from a snapshot has the same, and does the same, as the one that wrote it.
+/// Nothing may trap, because an entry that crashes one replica crashes them all. Accepted commands must round-trip. A
+/// store restored from a snapshot must have the same contents and behaviour as the store that wrote the snapshot.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzData(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }
@@ -19,12 +19,12 @@ public func fuzzData(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// What is done one after the other.
+/// One operation on the store, parsed from the input.
 private struct Piece {
     enum Kind: UInt8 {
         case command
         case question
-        /// Of a snapshot.
+        /// A part of a snapshot.
         case part
     }
 
@@ -32,7 +32,7 @@ private struct Piece {
     let content: [UInt8]
 }
 
-/// Each is a byte that says what it is, its length in two bytes, the lower first, and its content.
+/// Splits the input into operations, each with a kind byte, a two-byte little-endian length and the content.
 private func pieces(of input: [UInt8]) -> [Piece] {
     var pieces: [Piece] = []
     var rest = input[...]
@@ -45,7 +45,7 @@ private func pieces(of input: [UInt8]) -> [Piece] {
     return pieces
 }
 
-/// A snapshot from somewhere, and what comes then.
+/// Restores an arbitrary snapshot and then applies the operations.
 private func beginFromSnapshot(_ pieces: [Piece]) {
     var store = DataStore()
     for piece in pieces where piece.kind == .part { _ = store.restore(piece.content[...]) }
@@ -53,7 +53,7 @@ private func beginFromSnapshot(_ pieces: [Piece]) {
     _ = snapshot(of: store, numbers(in: pieces))
 }
 
-/// A replica that was there from the beginning, and one that got its snapshot.
+/// Compares a replica that applied the whole log with a replica restored from its snapshot.
 private func continueFromSnapshot(_ pieces: [Piece]) {
     var first = DataStore()
     _ = run(pieces, on: &first, from: 1)
@@ -69,7 +69,7 @@ private func continueFromSnapshot(_ pieces: [Piece]) {
     precondition(snapshot(of: second, numbers) == snapshot(of: first, numbers), "two replicas have something else")
 }
 
-/// Does all of it, from an entry of the log on, and returns the answers.
+/// Applies the operations, starting at log index `start`, and returns the replies.
 private func run(_ pieces: [Piece], on store: inout DataStore, from start: UInt64) -> [[UInt8]?] {
     pieces.enumerated().map { place, piece in
         switch piece.kind {
@@ -80,14 +80,18 @@ private func run(_ pieces: [Piece], on store: inout DataStore, from start: UInt6
     }
 }
 
-/// Nil where replicas may differ: each remembers changes since its own beginning.
+/// Returns the reply to a query, or nil for a query of changes.
+///
+/// Replicas may differ there, because each records changes only from its own start.
 private func answer(_ question: [UInt8], of store: DataStore) -> [UInt8]? {
     let answer = store.answer(question)
     if case .changes? = try? DataQuery(question) { return nil }
     return answer
 }
 
-/// The parts of a snapshot that may have anything: a thousand others are empty.
+/// Returns the numbers of the snapshot parts that may have contents.
+///
+/// About a thousand other parts are empty.
 private func numbers(in pieces: [Piece]) -> [Int] {
     var numbers: Set<Int> = [0]
     for command in pieces.flatMap({ DataBatch.parts(of: $0.content) ?? [$0.content] }) {

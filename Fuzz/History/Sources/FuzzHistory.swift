@@ -2,9 +2,9 @@
 import Engine
 import JobPlan
 
-/// Reads what libFuzzer comes up with as the lines of a history, and judges it.
+/// Parses the fuzzer's input as the lines of a history and checks the history.
 ///
-/// None of it may trap. What can't be read is refused by its line, and what is said of the rest is JSON.
+/// Nothing may trap. A parse error must name its line, and the result of the check must be valid JSON.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }

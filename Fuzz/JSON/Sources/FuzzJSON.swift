@@ -1,9 +1,9 @@
 import Engine
 
-/// Reads whatever bytes libFuzzer comes up with as one JSON record, whole and field by field, and as a document.
+/// Parses the fuzzer's input as one JSON record, both whole and field by field, and as a document.
 ///
-/// None of it may trap; both must accept the same texts and find the same fields, and a document is the same wherever it is
-/// cut.
+/// Nothing may trap. Both parsers must accept the same input and find the same fields, and the document must not depend
+/// on how the input is split.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }
@@ -19,7 +19,7 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let values = UnsafeMutablePointer<Value>.allocate(capacity: 2)
     defer { unsafe values.deallocate() }
     var extractor = JSONFieldExtractor(fields: ["a", "user"])
-    // The second time the record's own keys are predicted.
+    // The second pass predicts keys from the first.
     for _ in 0..<2 {
         let actual = Result { () throws(JSONError) in
             try unsafe extractor.extract(record, into: values, arena: &arena)
@@ -40,7 +40,7 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// A document as lines of one value each.
+/// Converts a document to one value per line.
 private func cutDocument(_ document: Bytes, pieces: [Range<Int>]) -> [UInt8] {
     var bytes = document.array
     var cutter = JSONElementCutter()
@@ -63,7 +63,7 @@ private func check(_ value: Value, _ name: String, of record: Value) {
 private func text(of value: Value) -> [UInt8] {
     var buffer = ByteBuffer()
     var text = ValueText()
-    // A value of JSON can always be shown.
+    // Formatting a JSON value cannot fail.
     try? text.append(value, to: &buffer)
     return buffer.bytes.array
 }

@@ -2,9 +2,9 @@ import ActorsCore
 import Engine
 import FluentSyntax
 
-/// Gives a node what libFuzzer comes up with as frames, letters and surveys of other nodes.
+/// Passes the fuzzer's input to a node as frames, actor messages and surveys from other nodes.
 ///
-/// None of it may trap. Besides the input as a whole, its pieces are letters with right headers, which chance would never find.
+/// Nothing may trap. The input is also split into messages with valid headers, which random input would never produce.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzLetters(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }
@@ -27,7 +27,7 @@ public func fuzzLetters(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// Each is a byte for the type, the key and whether it is a signal, a byte for its length, and its content.
+/// Splits the input into messages, each with a byte for the type, key and signal flag, a length byte and the content.
 private func letters(in input: [UInt8]) -> [TransientLetter] {
     var letters: [TransientLetter] = []
     var rest = input[...]
@@ -67,7 +67,7 @@ private let actors: CompiledActors = {
     }
 }()
 
-/// Notes what a program defines.
+/// A host that records the actors that a program defines.
 private struct DefinitionHost: MachineHost {
     var found: [(name: String, held: Int)] = []
 

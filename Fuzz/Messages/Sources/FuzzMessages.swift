@@ -2,10 +2,10 @@ import FluentSyntax
 import JobPlan
 import WorkerService
 
-/// Reads what libFuzzer comes up with as messages between a job's manager and its workers, as frames between workers, and as the
-/// options of a job.
+/// Decodes the fuzzer's input as messages between a job's manager and its workers, as frames between workers, and as
+/// job options.
 ///
-/// None of it may trap, and what is understood is written as it was read.
+/// Nothing may trap, and accepted input must round-trip.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzMessages(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }

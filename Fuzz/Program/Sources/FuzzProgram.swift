@@ -1,8 +1,8 @@
 import FluentSyntax
 
-/// Reads, checks and formats whatever bytes libFuzzer comes up with.
+/// Parses, checks and formats the fuzzer's input as a program.
 ///
-/// None of it may trap. What the formatter writes must read, and formatting it again must change nothing.
+/// Nothing may trap. The formatter's output must parse, and formatting it again must change nothing.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzProgram(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let input = unsafe Array(UnsafeBufferPointer(start: bytes, count: count))

@@ -3,9 +3,9 @@ import RaftCore
 import RaftStorage
 import Simulation
 
-/// Puts what libFuzzer comes up with into the files of a Raft log, and opens it.
+/// Writes the fuzzer's input into the files of a Raft log and opens the log.
 ///
-/// None of it may trap. Whatever is found, the log goes on from there, and is found again.
+/// Nothing may trap. Whatever state is recovered, the log must accept new writes and return them when it is reopened.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzRaftLog(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 4 else { return 0 }
@@ -26,7 +26,7 @@ private func open(with input: [UInt8], choice: UInt8, offset: Int) throws {
     let disk = SimulatedDisk()
     var configuration = RaftLogStore.Configuration()
     configuration.preparedBytes = 1 << 16
-    // A segment for each batch, or one for all, with zeros behind them.
+    // Use one segment per batch, or a single zero-padded segment for all batches.
     configuration.segmentBytes = choice & 32 == 0 ? 1 : 1 << 16
     try fill(disk, configuration)
     let prefix = ["log-", "state", "snapshot-"][Int(choice % 3)]
@@ -58,7 +58,7 @@ private func open(with input: [UInt8], choice: UInt8, offset: Int) throws {
     precondition(again.damagedEnd == nil, "what was noted as damaged is noted")
 }
 
-/// Some batches, and a snapshot.
+/// Writes a few batches and a snapshot.
 private func fill(_ disk: SimulatedDisk, _ configuration: RaftLogStore.Configuration) throws {
     let founding = Membership(voters: [ReplicaID(node: 1), ReplicaID(node: 2)])
     try RaftLogStore.create(.founding(founding), disk: disk, directory: directory, configuration: configuration)

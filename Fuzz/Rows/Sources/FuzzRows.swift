@@ -4,9 +4,10 @@ import EngineTestKit
 import Storage
 import WireFormat
 
-/// Reads whatever bytes libFuzzer comes up with as the rows of a spilled run, and damages a spill file with them.
+/// Reads the fuzzer's input as the rows of a spilled run, and uses it to damage a spill file.
 ///
-/// None of it may trap. Rows lie within their block, and a damaged file never delivers anything but what was written.
+/// Nothing may trap. Rows must stay within their block, and a damaged file must never return anything but the data that
+/// was written.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzRows(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 8 else { return 0 }
@@ -18,7 +19,7 @@ public func fuzzRows(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// Reads records for a sink; those that are accepted, with their headers, are written again as the same bytes.
+/// Decodes records for a sink and checks that the accepted records, with their headers, encode to the same bytes.
 private func readRecords(_ bytes: [UInt8]) {
     let block = OutputBlock()
     var reader = RecordEntries.Reader(bytes)
@@ -28,7 +29,7 @@ private func readRecords(_ bytes: [UInt8]) {
     precondition(bytes.starts(with: written), "a record has changed")
 }
 
-/// Merges a run with itself: cursors, order and partitions all look at the rows.
+/// Merges a run with itself, so that cursors, ordering and partitioning all read the rows.
 private func readRows(_ bytes: [UInt8], blockBytes: Int, form: RecordBatch.Form) {
     let blocks = stride(from: 0, to: bytes.count, by: blockBytes).map { start in
         Array(bytes[start..<min(start + blockBytes, bytes.count)])

@@ -1,8 +1,8 @@
 import Engine
 
-/// Reads whatever bytes libFuzzer comes up with as the rules of a time zone, and asks what clocks show.
+/// Parses the fuzzer's input as time zone rules and converts times with them.
 ///
-/// None of it may trap.
+/// Nothing may trap.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzTimeZone(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let data = unsafe Array(UnsafeBufferPointer(start: bytes, count: count))

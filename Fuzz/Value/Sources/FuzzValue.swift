@@ -1,9 +1,9 @@
 import Engine
 
-/// Reads whatever bytes libFuzzer comes up with as an encoded value, as two keys to compare, and as an aggregate state.
+/// Reads the fuzzer's input as an encoded value, as two keys to compare, and as an aggregate state.
 ///
-/// None of it may trap or take memory out of proportion. What is accepted must be written again and then read as the
-/// same; a state must give results and merge.
+/// Nothing may trap or use disproportionate memory. Accepted input must round-trip, and an accepted state must produce
+/// results and merge.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzValue(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 0 else { return 0 }
@@ -15,7 +15,9 @@ public func fuzzValue(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// Compares two keys: what isn't an encoding is ordered somehow.
+/// Checks that the comparison of two keys is antisymmetric.
+///
+/// Invalid encodings may compare in any order.
 private func compareKeys(_ left: Bytes, _ right: Bytes) {
     let order = ValueCodec.compareEncodedKeys(left, right)
     let reversed = ValueCodec.compareEncodedKeys(right, left)

@@ -1,8 +1,8 @@
 private import CBzip2
 
-/// Libbz2's decoder over bzip2 streams, of which parallel compressors write one behind the other.
+/// A decoder for concatenated bzip2 streams, as parallel compressors write them, based on libbz2.
 ///
-/// The state lives on the heap: its library keeps a pointer to it, and refuses a moved one.
+/// The state is on the heap because the library keeps a pointer to it and rejects a state that has moved.
 @safe
 final class Bzip2Decompressor: DecompressionMachine {
     private let stream: UnsafeMutablePointer<bz_stream>
@@ -24,7 +24,7 @@ final class Bzip2Decompressor: DecompressionMachine {
         isAtBoundary: Bool,
         offset: Int64
     ) throws(CompressionError) -> DecompressionStep {
-        // The library counts in 32 bits; what doesn't fit stays for the next call.
+        // The library uses 32-bit lengths, so any excess is left for the next call.
         let inputCount = min(input.count, Int(UInt32.max))
         let outputCount = min(output.count, Int(UInt32.max))
         if isAtBoundary { try self.open() }
@@ -50,7 +50,7 @@ final class Bzip2Decompressor: DecompressionMachine {
         }
     }
 
-    /// Begins a stream.
+    /// Starts a new stream.
     private func open() throws(CompressionError) {
         if self.isOpen { unsafe BZ2_bzDecompressEnd(self.stream) }
         unsafe self.stream.pointee = bz_stream()

@@ -1,10 +1,10 @@
 private import CZlib
 
-/// The checksum that finds bytes which a disk or a wire has changed.
+/// The CRC-32 checksum, which detects corruption on a disk or a network.
 ///
-/// Source: RFC 1952, section 8; the polynomial is that of Ethernet.
+/// Source: RFC 1952, section 8; the polynomial is the one that Ethernet uses.
 package enum CRC32 {
-    /// Goes on from the checksum of what lies before these bytes; 0 where nothing does.
+    /// Returns the checksum of `bytes`, continuing from the checksum of the preceding bytes (0 if there are none).
     package static func checksum(_ bytes: UnsafeRawBufferPointer, behind former: UInt32 = 0) -> UInt32 {
         guard let start = bytes.baseAddress else { return former }
         let typed = unsafe start.assumingMemoryBound(to: UInt8.self)

@@ -1,16 +1,18 @@
-/// Why bytes couldn't be compressed or decompressed.
+/// An error in compression or decompression.
 ///
-/// Offsets count bytes of the compressed input from its start.
+/// Offsets are in bytes from the start of the compressed input.
 package enum CompressionError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The input ends in the middle of a gzip member or zstd frame.
     case truncated(offset: Int64)
-    /// The input isn't what its signature says, or its checksum doesn't match.
+    /// The input does not match its signature or its checksum.
     case corrupt(offset: Int64, reason: String)
-    /// The result doesn't fit where it should go.
+    /// The result does not fit in the output buffer.
     case tooLarge(reason: String)
     /// Decompressing would take more memory than is allowed.
     case needsMemory(bytes: UInt64, limit: UInt64)
-    /// The input is whole, and this can't read it; the reason says what to do.
+    /// The input is intact but uses an unsupported feature.
+    ///
+    /// The reason explains what to do.
     case unsupported(reason: String)
     /// The library couldn't be set up: memory is exhausted.
     case outOfMemory
@@ -33,11 +35,11 @@ package enum CompressionError: Error, Hashable, Sendable, CustomStringConvertibl
     }
 }
 
-/// What one call of a compressor or decompressor did.
+/// The number of bytes that one call to a compressor or decompressor consumed and produced.
 package struct CompressionProgress: Hashable, Sendable {
-    /// Bytes of the input that needn't be offered again.
+    /// The number of input bytes consumed, which need not be passed again.
     package let consumedCount: Int
 
-    /// Bytes at the start of the output that are now valid.
+    /// The number of bytes written at the start of the output.
     package let producedCount: Int
 }

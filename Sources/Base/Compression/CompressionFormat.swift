@@ -1,19 +1,19 @@
 /// The compressed formats that Weir reads.
 package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
-    /// RFC 1952, one member or several behind each other.
+    /// One or more concatenated members (RFC 1952).
     case gzip
-    /// RFC 8878, one frame or several behind each other, skippable frames among them.
+    /// One or more concatenated frames, which may include skippable frames (RFC 8878).
     case zstd
-    /// One stream or several behind each other.
+    /// One or more concatenated streams.
     case xz
-    /// One stream or several behind each other.
+    /// One or more concatenated streams.
     case bzip2
-    /// One frame or several behind each other.
+    /// One or more concatenated frames.
     case lz4
 
     /// Recognises a format by the first bytes of a resource.
     ///
-    /// - Returns: Nil where the bytes are of none of them, or fewer than the format's signature.
+    /// Returns nil if the bytes match no format or are shorter than the format's signature.
     package init?(sniffing bytes: UnsafeRawBufferPointer) {
         let format = Self.allCases.first { format in
             format.signatures.contains { signature in
@@ -34,7 +34,9 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         return offset + 4 <= bytes.count && word(offset) == 0x184D_2204
     }
 
-    /// The format that a file's name speaks of; what is in it may be something else.
+    /// Creates the format that a file name's extension indicates.
+    ///
+    /// The file's contents may differ.
     package init?(fileName: String) {
         guard let format = Self.allCases.first(where: { $0.endings.contains(where: fileName.hasSuffix) }) else {
             return nil
@@ -42,8 +44,8 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         self = format
     }
 
-    /// Whether bytes, at least one but too few for ``init(sniffing:)``, begin like the format's signature: what is left
-    /// of a file that was cut.
+    /// Returns whether `bytes` is a non-empty prefix of the format's signature that is too short for
+    /// ``init(sniffing:)``, as in a truncated file.
     package func isBegun(by bytes: UnsafeRawBufferPointer) -> Bool {
         guard bytes.count > 0 else { return false }
         return self.signatures.contains { signature in
@@ -51,12 +53,12 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// Whether bytes are those of a signature, as far as both go.
+    /// Returns whether the bytes match a signature up to the length of the shorter of the two.
     private static func agree(_ bytes: UnsafeRawBufferPointer, _ signature: [ClosedRange<UInt8>]) -> Bool {
         unsafe zip(bytes, signature).allSatisfy { byte, range in range.contains(byte) }
     }
 
-    /// Whether members may have zeros behind them: tape blocks and some writers put them there.
+    /// Whether members may be followed by zeros, which tape blocks and some writers add.
     var allowsPadding: Bool { self == .gzip || self == .xz || self == .bzip2 }
 
     private var endings: [String] {
@@ -69,7 +71,7 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// What the format's files begin with, byte by byte.
+    /// The signatures that can start a file of this format, with the allowed range of each byte.
     private var signatures: [[ClosedRange<UInt8>]] {
         switch self {
         case .gzip: Self.gzipSignatures
@@ -88,7 +90,7 @@ package enum CompressionFormat: String, Hashable, Sendable, CaseIterable {
     private static let xzSignatures = [Self.exactly(0xFD, 0x37, 0x7A, 0x58, 0x5A, 0)]
     private static let lz4Signatures = [Self.exactly(0x04, 0x22, 0x4D, 0x18)]
 
-    // "BZh" and a digit might begin a text: what stands behind them doesn't.
+    // Plain text could start with "BZh" and a digit, so the signature includes the bytes that follow.
     private static let bzip2Signatures = [
         Self.exactly(0x42, 0x5A, 0x68) + [0x31...0x39] + Self.exactly(0x31, 0x41, 0x59, 0x26, 0x53, 0x59),
         Self.exactly(0x42, 0x5A, 0x68) + [0x31...0x39] + Self.exactly(0x17, 0x72, 0x45, 0x38, 0x50, 0x90),

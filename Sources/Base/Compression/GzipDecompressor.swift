@@ -1,8 +1,8 @@
 private import CZlib
 
-/// Zlib's inflate over gzip members.
+/// A decoder for gzip members, based on zlib's inflate.
 ///
-/// The state lives on the heap, because zlib keeps a pointer to it and refuses a moved one.
+/// The state is on the heap because zlib keeps a pointer to it and rejects a state that has moved.
 @safe
 final class GzipDecompressor: DecompressionMachine {
     private let stream: UnsafeMutablePointer<z_stream>
@@ -28,7 +28,7 @@ final class GzipDecompressor: DecompressionMachine {
         isAtBoundary: Bool,
         offset: Int64
     ) throws(CompressionError) -> DecompressionStep {
-        // Zlib counts in 32 bits; what doesn't fit stays for the next call.
+        // Zlib uses 32-bit lengths, so any excess is left for the next call.
         let inputCount = min(input.count, Int(UInt32.max))
         let outputCount = min(output.count, Int(UInt32.max))
         if isAtBoundary { unsafe inflateReset(self.stream) }

@@ -1,6 +1,6 @@
 private import CLz4
 
-/// Liblz4's decoder over frames.
+/// A decoder for lz4 frames, based on liblz4.
 @safe
 final class Lz4Decompressor: DecompressionMachine {
     private let context: OpaquePointer

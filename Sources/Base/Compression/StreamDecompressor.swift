@@ -1,14 +1,14 @@
-/// Turns a compressed stream back into what it was, a buffer at a time.
+/// A decompressor that processes a stream one buffer at a time.
 ///
-/// Several gzip members, zstd frames or xz streams behind each other count as one stream, as `gzip -d` and its like have it.
+/// Concatenated gzip members, zstd frames or xz streams are treated as one stream, as `gzip -d` and similar tools do.
 ///
 /// ## Order of calls
-/// `decompress` with what isn't consumed yet, as often as needed; once the input is at its end and a call produced
-/// nothing more, `finish`, which tells a complete stream from a truncated one. After an error only `deinit`.
+/// Call `decompress` with the unconsumed input as often as needed. When the input has ended and a call produces no
+/// more output, call `finish`, which detects a truncated stream. Do not use the decompressor after an error.
 package struct StreamDecompressor: ~Copyable {
     package let format: CompressionFormat
 
-    /// Compressed bytes consumed since the start.
+    /// The number of compressed bytes consumed so far.
     package private(set) var offset: Int64 = 0
 
     private let machine: any DecompressionMachine
@@ -25,9 +25,9 @@ package struct StreamDecompressor: ~Copyable {
         }
     }
 
-    /// Consumes from `input` and produces into `output` until one of them is used up.
+    /// Decompresses from `input` into `output` until the input is consumed or the output is full.
     ///
-    /// - Throws: The input is damaged, with the offset.
+    /// - Throws: An error with the offset of the damage if the input is damaged.
     package mutating func decompress(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer
@@ -35,7 +35,7 @@ package struct StreamDecompressor: ~Copyable {
         let isPadding = self.isAtBoundary && self.offset > 0 && self.format.allowsPadding
         let padding = isPadding ? unsafe input.prefix { $0 == 0 }.count : 0
         self.offset += Int64(padding)
-        // Without input a decoder would say that it wants the next member, which there needn't be.
+        // Without input, the decoder would ask for another member, although the stream may end here.
         guard padding < input.count || !self.isAtBoundary else {
             return CompressionProgress(consumedCount: padding, producedCount: 0)
         }
@@ -59,18 +59,20 @@ package struct StreamDecompressor: ~Copyable {
     }
 }
 
-/// One format's decoder, which belongs to one stream.
+/// The decoder of one format, used for a single stream.
 ///
-/// A class and not an enum of noncopyable structs: with Swift 6.3 such an enum, private in a struct that another module
-/// owns, doesn't link in release builds.
+/// Decoders are classes, not an enum of noncopyable structs, because with Swift 6.3 such an enum fails to link in
+/// release builds if it is private in a struct that another module owns.
 protocol DecompressionMachine: AnyObject {
+    /// Decompresses as much of the input as fits in the output.
+    ///
     /// - Parameters:
-    ///   - input: What isn't consumed yet; at a boundary there is some.
-    ///   - output: Is filled from its start.
-    ///   - isAtBoundary: Whether a member or frame begins with `input`.
-    ///   - offset: Of `input` in the compressed stream.
-    /// - Returns: What was done.
-    /// - Throws: The input is damaged.
+    ///   - input: The unconsumed input, which is not empty at a boundary.
+    ///   - output: The buffer to fill from its start.
+    ///   - isAtBoundary: Whether `input` starts a new member or frame.
+    ///   - offset: The offset of `input` in the compressed stream.
+    /// - Returns: The progress of the step.
+    /// - Throws: An error if the input is damaged.
     func step(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer,
@@ -79,7 +81,7 @@ protocol DecompressionMachine: AnyObject {
     ) throws(CompressionError) -> DecompressionStep
 }
 
-/// A step of one format's machine.
+/// The result of one step of a decoder.
 struct DecompressionStep {
     let progress: CompressionProgress
 

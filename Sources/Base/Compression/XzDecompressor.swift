@@ -1,11 +1,13 @@
 private import CLzma
 
-/// Liblzma's decoder over xz streams.
+/// A decoder for xz streams, based on liblzma.
 ///
-/// The state lives on the heap: its library keeps a pointer to it.
+/// The state is on the heap because the library keeps a pointer to it.
 @safe
 final class XzDecompressor: DecompressionMachine {
-    /// What the dictionary of a stream may take: `xz -9` makes those of 64 MiB, and a header can claim 4 GiB.
+    /// The maximum size of a stream's dictionary.
+    ///
+    /// `xz -9` uses 64 MiB, and a header can claim up to 4 GiB.
     static let memoryLimit: UInt64 = 256 << 20
 
     /// The decoder needs some memory in addition to its dictionary.

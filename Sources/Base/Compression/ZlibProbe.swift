@@ -1,9 +1,12 @@
-/// Recognises zlib streams (RFC 1950), whose two bytes of header also occur at the beginning of text.
+/// A detector of zlib streams (RFC 1950), whose two-byte header can also occur at the start of plain text.
 package enum ZlibProbe {
-    /// Room for what the first bytes of a file inflate to; deflate compresses by a factor of at most 1,032.
+    /// The size of the buffer into which the first bytes of a file are inflated.
+    ///
+    /// Deflate compresses by a factor of at most 1,032.
     private static let outputBytes = 1 << 20
 
-    /// Whether `head` is a complete zlib stream, or the valid beginning of one that contains bytes that text doesn't.
+    /// Returns whether `head` is a complete zlib stream, or is a valid prefix of one and contains bytes that do not
+    /// occur in text.
     package static func matches(_ head: [UInt8]) -> Bool {
         guard head.count > 2, head[0] & 0x8F == 8, (Int(head[0]) << 8 | Int(head[1])) % 31 == 0,
             let inflater = try? GzipDecompressor()

@@ -1,11 +1,11 @@
 private import CZstd
 
-/// Compresses blocks on their own, each into a zstd frame with a checksum.
+/// A compressor that turns each block into an independent zstd frame with a checksum.
 @safe
 package struct ZstdBlockCompressor: ~Copyable {
     private let context: OpaquePointer
 
-    /// Levels go from 1, fastest, to 19.
+    /// Creates a compressor with a level from 1 (fastest) to 19.
     package init(level: Int = 1) throws(CompressionError) {
         precondition((1...19).contains(level), "zstd has levels from 1 to 19")
         guard let context = unsafe ZSTD_createCCtx() else { throw .outOfMemory }
@@ -18,13 +18,14 @@ package struct ZstdBlockCompressor: ~Copyable {
         unsafe ZSTD_freeCCtx(self.context)
     }
 
-    /// How much room a block of `count` bytes may need, however badly it compresses.
+    /// Returns the worst-case compressed size of a block of `count` bytes.
     package static func bound(_ count: Int) -> Int {
         ZSTD_compressBound(count)
     }
 
-    /// - Returns: How many bytes of `output` were written.
-    /// - Throws: `output` is smaller than ``bound(_:)`` and the block didn't fit.
+    /// Compresses a block and returns the number of bytes written to `output`.
+    ///
+    /// Throws if the result does not fit, which can happen only if `output` is smaller than ``bound(_:)``.
     package mutating func compress(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer
@@ -41,7 +42,7 @@ package struct ZstdBlockCompressor: ~Copyable {
     }
 }
 
-/// Decompresses what ``ZstdBlockCompressor`` made, checking its checksum.
+/// A decompressor for the frames of ``ZstdBlockCompressor`` that verifies their checksums.
 @safe
 package struct ZstdBlockDecompressor: ~Copyable {
     private let context: OpaquePointer
@@ -55,8 +56,9 @@ package struct ZstdBlockDecompressor: ~Copyable {
         unsafe ZSTD_freeDCtx(self.context)
     }
 
-    /// - Returns: How many bytes of `output` were written.
-    /// - Throws: The frame is damaged, or `output` is too small for it; the offset is that of the frame's start.
+    /// Decompresses a frame and returns the number of bytes written to `output`.
+    ///
+    /// Throws if the frame is damaged or `output` is too small. The error's offset is the start of the frame.
     package mutating func decompress(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer

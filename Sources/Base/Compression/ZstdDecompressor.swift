@@ -1,6 +1,6 @@
 private import CZstd
 
-/// Zstd's streaming decoder over frames.
+/// A streaming decoder for zstd frames.
 @safe
 final class ZstdDecompressor: DecompressionMachine {
     private let context: OpaquePointer
@@ -46,7 +46,7 @@ final class ZstdDecompressor: DecompressionMachine {
     }
 }
 
-/// What the library says about a code that is an error.
+/// Returns the library's description of an error code.
 func zstdReason(_ code: Int) -> String {
     guard let text = unsafe ZSTD_getErrorName(code) else { return "zstd code \(code)" }
     return unsafe String(cString: text)

@@ -1,11 +1,11 @@
 private import CZstd
 
-/// Compresses a stream into one zstd frame with a checksum, a buffer at a time.
+/// A compressor that turns a stream into one zstd frame with a checksum, one buffer at a time.
 @safe
 package struct ZstdStreamCompressor: ~Copyable {
     private let context: OpaquePointer
 
-    /// Levels go from 1, fastest, to 19.
+    /// Creates a compressor with a level from 1 (fastest) to 19.
     package init(level: Int = 1) throws(CompressionError) {
         precondition((1...19).contains(level), "zstd has levels from 1 to 19")
         guard let context = unsafe ZSTD_createCCtx() else { throw .outOfMemory }
@@ -18,7 +18,7 @@ package struct ZstdStreamCompressor: ~Copyable {
         unsafe ZSTD_freeCCtx(self.context)
     }
 
-    /// Consumes from `input` and produces into `output` until one of them is used up.
+    /// Compresses from `input` into `output` until the input is consumed or the output is full.
     package mutating func compress(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer
@@ -26,10 +26,10 @@ package struct ZstdStreamCompressor: ~Copyable {
         try unsafe self.step(input, into: output, ZSTD_e_continue).progress
     }
 
-    /// Produces what is left and ends the frame.
+    /// Flushes the remaining output and ends the frame.
     ///
-    /// - Returns: How many bytes were produced, and whether the frame is complete; if it isn't, call again with
-    ///   more room.
+    /// - Returns: The number of bytes produced, and whether the frame is complete. If it is not, call again with
+    ///   more output space.
     package mutating func finish(
         into output: UnsafeMutableRawBufferPointer
     ) throws(CompressionError) -> (producedCount: Int, isComplete: Bool) {

@@ -1,12 +1,12 @@
-/// What a job uses a source or a sink for.
+/// The way in which a job uses a source or a sink.
 public enum ConnectorRole: Hashable, Sendable, CaseIterable {
-    /// A job reads it to its end.
+    /// A source that a batch job reads to the end.
     case batchSource
-    /// A stream reads it as long as it runs.
+    /// A source that a streaming job reads for as long as it runs.
     case streamSource
-    /// A job writes it as a whole.
+    /// A sink that a batch job writes as a whole.
     case batchSink
-    /// A stream writes it as long as it runs.
+    /// A sink that a streaming job writes to for as long as it runs.
     case streamSink
 
     public var isSource: Bool { self == .batchSource || self == .streamSource }

@@ -1,10 +1,12 @@
-/// How far what somebody wrote is from what they may have meant.
+/// The edit distance between strings, used to suggest corrections for misspelt names.
 ///
-/// Inlined, so that it is compiled for bytes and for characters.
+/// The functions are inlinable so that they are specialised for bytes and for characters.
 package enum EditDistance {
-    /// The candidate that is the fewest edits away, at most `limit`; of several, the first in alphabetical order.
+    /// Returns the candidate with the smallest edit distance, up to `limit`.
     ///
-    /// An edit changes one of `units`: a byte, or a character.
+    /// Ties are broken alphabetically.
+    ///
+    /// `units` splits a string into the units that an edit changes: bytes or characters.
     @inlinable
     package static func nearest<Unit: Equatable>(
         to name: String,
@@ -25,7 +27,7 @@ package enum EditDistance {
         return best?.name
     }
 
-    /// Insertions, deletions, replacements and swaps of neighbours that turn one into the other.
+    /// Returns the number of insertions, deletions, substitutions and adjacent swaps that turn `left` into `right`.
     ///
     /// Source: Damerau 1964, in its restricted form.
     @inlinable

@@ -1,4 +1,6 @@
-/// One submission of a job: unique in a cluster, never used twice.
+/// The identifier of one submission of a job.
+///
+/// It is unique in a cluster and never reused.
 public struct JobID: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
     public let rawValue: String
 
@@ -9,7 +11,9 @@ public struct JobID: RawRepresentable, Hashable, Sendable, CustomStringConvertib
     public var description: String { self.rawValue }
 }
 
-/// One logical step of a job: stable across submissions of the same program.
+/// The identifier of one logical step of a job.
+///
+/// It is stable across submissions of the same program.
 public struct OperatorID: RawRepresentable, Hashable, Sendable, CustomStringConvertible {
     public let rawValue: String
 
@@ -35,7 +39,7 @@ public struct StageIndex: RawRepresentable, Hashable, Comparable, Sendable {
     }
 }
 
-/// One try at running a subtask, from 1.
+/// The number of an attempt to run a subtask, starting at 1.
 public struct AttemptNumber: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: Int
 

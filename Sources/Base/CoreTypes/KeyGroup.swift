@@ -1,7 +1,7 @@
-/// The unit in which keyed state moves: a slice of the key space, fixed for a job's life.
+/// A slice of the key space, which is the unit in which keyed state moves and is fixed for a job's lifetime.
 ///
-/// A key belongs to group `high bits of hash(key) × keyGroupCount`; hash tables use the low bits, so that the
-/// keys of one group still spread over a whole table.
+/// A key belongs to group `high bits of hash(key) × keyGroupCount`. Hash tables use the low bits, so the keys of one
+/// group still spread over a whole table.
 public struct KeyGroup: RawRepresentable, Hashable, Comparable, Sendable {
     public let rawValue: Int
 
@@ -19,7 +19,7 @@ public struct KeyGroup: RawRepresentable, Hashable, Comparable, Sendable {
         left.rawValue < right.rawValue
     }
 
-    /// The partition that owns this group when `groupCount` groups are dealt to `partitionCount` partitions
+    /// Returns the partition that owns this group when `groupCount` groups are assigned to `partitionCount` partitions
     /// in contiguous ranges.
     @inlinable
     public func partition(of partitionCount: Int, groupCount: Int) -> Int {
@@ -27,11 +27,11 @@ public struct KeyGroup: RawRepresentable, Hashable, Comparable, Sendable {
     }
 }
 
-/// How many key groups a job has: fixed when it is first planned.
+/// The number of key groups in a job, which is fixed when the job is first planned.
 public enum KeyGroupCount {
     public static let standard = 128
 
-    /// At least ``standard``, and enough that no partition stays without a group: the next power of two.
+    /// Returns the smallest power of two that is at least ``standard`` and gives every partition a group.
     public static func forPartitions(_ partitionCount: Int) -> Int {
         var count = Self.standard
         while count < partitionCount {

@@ -1,26 +1,26 @@
-/// Amounts as people read them: three digits and a unit.
+/// Human-readable formatting of quantities, with three digits and a unit.
 package enum Quantity {
-    /// `999`, `1.25 k`, `120 k`, `7.1 M`.
+    /// Formats a count, such as `999`, `1.25 k`, `120 k` or `7.1 M`.
     package static func count(_ value: Int64) -> String {
         self.scaled(Double(value), units: ["", "k", "M", "G", "T"])
     }
 
-    /// `12 B`, `1.5 kB`, `412 MB`.
+    /// Formats a size, such as `12 B`, `1.5 kB` or `412 MB`.
     package static func bytes(_ value: Int64) -> String {
         self.scaled(Double(value), units: ["B", "kB", "MB", "GB", "TB", "PB"])
     }
 
-    /// `412 MB/s`.
+    /// Formats a data rate, such as `412 MB/s`.
     package static func rate(bytesPerSecond: Double) -> String {
         self.scaled(bytesPerSecond, units: ["B", "kB", "MB", "GB", "TB", "PB"]) + "/s"
     }
 
-    /// In the units in which memory limits are written: `31.4 MiB`.
+    /// Formats a size in the binary units used for memory limits, such as `31.4 MiB`.
     package static func memory(_ bytes: Int64) -> String {
         self.scaled(Double(bytes), units: ["B", "KiB", "MiB", "GiB", "TiB"], step: 1_024)
     }
 
-    /// All digits, in groups of three: `1,234,567`.
+    /// Formats a number with all its digits in groups of three, such as `1,234,567`.
     package static func exact(_ value: Int64) -> String {
         let digits = String(value.magnitude)
         var text = ""
@@ -31,7 +31,7 @@ package enum Quantity {
         return value < 0 ? "-\(text)" : text
     }
 
-    /// `0.4 ms`, `12.5 s`, `3 min 20 s`, `2 h 5 min`.
+    /// Formats a duration, such as `0.4 ms`, `12.5 s`, `3 min 20 s` or `2 h 5 min`.
     package static func duration(_ duration: Duration) -> String {
         let seconds = max(0, duration / .seconds(1))
         if seconds < 0.9995 { return "\(self.digits(seconds * 1_000)) ms" }
@@ -41,7 +41,7 @@ package enum Quantity {
         return "\(whole / 3_600) h \(whole % 3_600 / 60) min"
     }
 
-    /// A time that is only guessed: no fractions.
+    /// Formats an estimated duration, rounded up to whole seconds.
     package static func estimate(_ duration: Duration) -> String {
         let seconds = max(1, (duration / .seconds(1)).rounded(.up))
         return seconds < 60 ? "\(Int64(seconds)) s" : self.duration(.seconds(seconds))
@@ -59,7 +59,9 @@ package enum Quantity {
         return units[index].isEmpty ? number : "\(number) \(units[index])"
     }
 
-    /// Three digits, without zeros at the end of a fraction; more only for numbers above 999.
+    /// Formats a number with three digits and no trailing zeros in the fraction.
+    ///
+    /// Only numbers above 999 get more digits.
     private static func digits(_ value: Double) -> String {
         let places = value < 9.995 ? 2 : value < 99.95 ? 1 : 0
         let scale = places == 2 ? 100.0 : places == 1 ? 10.0 : 1.0

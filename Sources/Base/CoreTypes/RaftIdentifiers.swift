@@ -1,4 +1,6 @@
-/// A Raft term: a logical clock that only grows, from 0 ("before the first election").
+/// A Raft term, which is a logical clock that only increases.
+///
+/// Term 0 precedes the first election.
 public struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     public let rawValue: UInt64
 
@@ -19,7 +21,9 @@ public struct Term: RawRepresentable, Hashable, Comparable, Sendable, CustomStri
     public var description: String { String(self.rawValue) }
 }
 
-/// The place of an entry in a Raft log, from 1; 0 is "empty log".
+/// The index of an entry in a Raft log, starting at 1.
+///
+/// Index 0 denotes an empty log.
 public struct LogIndex: RawRepresentable, Hashable, Comparable, Strideable, Sendable, CustomStringConvertible {
     public let rawValue: UInt64
 
@@ -37,7 +41,7 @@ public struct LogIndex: RawRepresentable, Hashable, Comparable, Strideable, Send
         LogIndex(rawValue: self.rawValue + 1)
     }
 
-    /// The index before this one; 0 has none, and stays 0.
+    /// Returns the previous index, or 0 if this index is 0.
     public func previous() -> LogIndex {
         LogIndex(rawValue: self.rawValue == 0 ? 0 : self.rawValue - 1)
     }
@@ -53,9 +57,9 @@ public struct LogIndex: RawRepresentable, Hashable, Comparable, Strideable, Send
     public var description: String { String(self.rawValue) }
 }
 
-/// An entry's term and index: in one log, it names the entry and everything before it (Raft §5.3, log matching).
+/// The term and index of a log entry, which identify the entry and all entries before it (Raft §5.3, log matching).
 ///
-/// Ordered as §5.4.1 orders logs by their last entry: the later term, then the longer log, is more up to date.
+/// Positions are ordered as in §5.4.1: the later term is more up to date, and for equal terms the longer log is.
 public struct LogPosition: Hashable, Comparable, Sendable, CustomStringConvertible {
     public let term: Term
     public let index: LogIndex
@@ -65,7 +69,7 @@ public struct LogPosition: Hashable, Comparable, Sendable, CustomStringConvertib
         self.index = index
     }
 
-    /// Before the first entry.
+    /// The position before the first entry.
     public static let zero = LogPosition(term: .zero, index: .zero)
 
     public static func < (left: LogPosition, right: LogPosition) -> Bool {
@@ -75,10 +79,10 @@ public struct LogPosition: Hashable, Comparable, Sendable, CustomStringConvertib
     public var description: String { "\(self.term).\(self.index)" }
 }
 
-/// One replica of a Raft group: a node, and which of its lives.
+/// The identity of one replica of a Raft group: a node and its incarnation.
 ///
-/// A node whose disk was lost comes back with the next incarnation, and so as somebody else: what its earlier life voted
-/// and acknowledged isn't known to it.
+/// A node that lost its disk rejoins with the next incarnation, as a different replica, because it no longer knows what
+/// its previous incarnation voted for and acknowledged.
 public struct ReplicaID: Hashable, Comparable, Sendable, CustomStringConvertible {
     public let node: UInt32
     public let incarnation: UInt32
@@ -92,7 +96,7 @@ public struct ReplicaID: Hashable, Comparable, Sendable, CustomStringConvertible
         left.node == right.node ? left.incarnation < right.incarnation : left.node < right.node
     }
 
-    /// The identity of the same node after it lost what it had stored.
+    /// Returns the identity that the same node takes after it loses its stored state.
     public func nextIncarnation() -> ReplicaID {
         ReplicaID(node: self.node, incarnation: self.incarnation + 1)
     }

@@ -1,9 +1,9 @@
-/// How far the reading of a split of a stream has come since it began.
+/// The stage that a streaming job has reached in reading a split.
 public enum SplitAdvance: Int, Hashable, Sendable {
-    /// The outside system has said nothing of it yet.
+    /// The external system has not yet reported anything about the split.
     case unanswered
-    /// There are records, and it wasn't at its end yet.
+    /// The split has records, and the reader has not yet reached its end.
     case reading
-    /// It was read to its end at least once; what is written from now on comes as it is written.
+    /// The reader has reached the end of the split at least once, and now receives records as they are written.
     case caughtUp
 }

@@ -18,17 +18,17 @@ public struct SplitMix64: RandomNumberGenerator, Sendable {
         return mixed ^ (mixed >> 31)
     }
 
-    /// A number of `range`, which must not be empty.
+    /// Returns a number in `range`, which must not be empty.
     ///
-    /// The mapping is ours and not the standard library's, so that a seed replays on any toolchain.
-    /// Bias is below 2⁻³² for ranges shorter than 2³².
+    /// This does not use the standard library's mapping, so that a seed gives the same sequence on any toolchain. The
+    /// bias is below 2⁻³² for ranges shorter than 2³².
     public mutating func next(in range: Range<Int>) -> Int {
         precondition(!range.isEmpty, "no number lies in an empty range")
         let width = UInt64(range.upperBound - range.lowerBound)
         return range.lowerBound + Int(self.next().multipliedFullWidth(by: width).high)
     }
 
-    /// True with a probability of `percent` in a hundred.
+    /// Returns true with a probability of `percent` per cent.
     public mutating func chance(percent: Int) -> Bool {
         self.next(in: 0..<100) < percent
     }

@@ -1,18 +1,19 @@
-/// Where a stream is in one split of its source: what a checkpoint keeps of it.
+/// The position of a streaming job in one split of its source, as stored in a checkpoint.
 package struct SplitProgress: Hashable, Sendable {
-    /// What the split is called as long as it exists.
+    /// The name of the split, which never changes.
     package let name: String
 
     /// The position of the next record to read.
     package let position: Int64
 
-    /// The largest event time seen in it, in milliseconds since 1970; `Int64.min` for none.
+    /// The largest event time seen in the split, in milliseconds since 1970, or `Int64.min` if there is none.
     package let latest: Int64
 
-    /// Whether it is read to its end.
+    /// Whether the split has been read to the end.
     package let isFinished: Bool
 
-    /// The time that the source gives the last record that was read, by which it is known again; nil: none.
+    /// The source's timestamp of the last record read, which is used to recognise that record again, or nil if there is
+    /// none.
     package let recordTime: Int64?
 
     package init(name: String, position: Int64, latest: Int64, isFinished: Bool, recordTime: Int64? = nil) {

@@ -1,6 +1,8 @@
-/// Moments as people read them, in UTC.
+/// Human-readable formatting of timestamps in UTC.
 package enum Timestamp {
-    /// `2026-11-26T16:05:15Z`; milliseconds only where there are some.
+    /// Formats a timestamp such as `2026-11-26T16:05:15Z`.
+    ///
+    /// Milliseconds are included only if they are not zero.
     package static func text(_ millisecondsSince1970: Int64) -> String {
         let day = self.floorDivision(Int(millisecondsSince1970), 86_400_000)
         let inDay = Int(millisecondsSince1970) - day * 86_400_000
@@ -21,9 +23,10 @@ package enum Timestamp {
         return number % divisor < 0 ? quotient - 1 : quotient
     }
 
-    /// The date in the Gregorian calendar of a day, counted from 1970-01-01.
+    /// Returns the Gregorian date of a day counted from 1970-01-01.
     ///
-    /// Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", 2013: years that begin in March, in eras of 400.
+    /// Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms", 2013, which uses years that start in
+    /// March and eras of 400 years.
     package static func date(ofDay day: Int) -> (year: Int, month: Int, day: Int) {
         let shifted = day + 719_468
         let era = self.floorDivision(shifted, 146_097)

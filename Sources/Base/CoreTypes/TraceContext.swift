@@ -1,20 +1,20 @@
-/// A span's place in a trace, as it travels from one process to the next.
+/// The trace and span identifiers that are propagated from one process to the next.
 ///
 /// Source: W3C Trace Context, level 1 (the `traceparent` header).
 package struct TraceContext: Hashable, Sendable {
-    /// What all spans of a trace have in common: 16 bytes, not all of them 0.
+    /// The identifier that all spans of a trace share: 16 bytes that are not all 0.
     package struct TraceID: Hashable, Sendable {
         package let high: UInt64
         package let low: UInt64
 
-        /// - Returns: Nil where both are 0, which stands for no trace.
+        /// Creates an identifier, or returns nil if both halves are 0, which means no trace.
         package init?(high: UInt64, low: UInt64) {
             guard high | low != 0 else { return nil }
             self.high = high
             self.low = low
         }
 
-        /// 32 hexadecimal digits.
+        /// Parses 32 hexadecimal digits.
         package init?(_ text: Substring) {
             guard text.utf8.count == 32, let high = UInt64(hexadecimal: text.prefix(16), digitCount: 16),
                 let low = UInt64(hexadecimal: text.suffix(16), digitCount: 16)
@@ -27,10 +27,12 @@ package struct TraceContext: Hashable, Sendable {
 
     package let trace: TraceID
 
-    /// Tells spans of a trace apart; not 0.
+    /// The identifier of the span within its trace.
+    ///
+    /// It is never 0.
     package let span: UInt64
 
-    /// Whether whoever began the trace wants it to be kept.
+    /// Whether the originator of the trace wants it to be recorded.
     package let isSampled: Bool
 
     package init?(trace: TraceID, span: UInt64, isSampled: Bool = true) {
@@ -40,10 +42,12 @@ package struct TraceContext: Hashable, Sendable {
         self.isSampled = isSampled
     }
 
-    /// More than any version of the header has.
+    /// An upper bound on the length of any version of the header.
     private static let textBytesLimit = 256
 
-    /// Reads a header: `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`; later versions may have more behind that.
+    /// Parses a header such as `00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01`.
+    ///
+    /// Later versions may append more fields.
     package init?(traceparent text: String) {
         guard text.utf8.count <= Self.textBytesLimit else { return nil }
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
@@ -57,12 +61,12 @@ package struct TraceContext: Hashable, Sendable {
 
     package var traceparent: String { "00-\(self.trace.text)-\(self.spanText)-\(self.isSampled ? "01" : "00")" }
 
-    /// 16 hexadecimal digits.
+    /// The span identifier as 16 hexadecimal digits.
     package var spanText: String { self.span.hexadecimal(digitCount: 16) }
 }
 
 extension UInt64 {
-    /// Reads so many digits, in lower case as the standard wants them.
+    /// Parses exactly `digitCount` digits, in lower case as the standard requires.
     fileprivate init?(hexadecimal text: Substring, digitCount: Int) {
         guard text.utf8.count == digitCount, text.utf8.allSatisfy({ "0123456789abcdef".utf8.contains($0) }) else {
             return nil
@@ -70,7 +74,7 @@ extension UInt64 {
         self.init(text, radix: 16)
     }
 
-    /// At least so many digits.
+    /// Returns the number in hexadecimal, padded with zeros to at least `digitCount` digits.
     package func hexadecimal(digitCount: Int) -> String {
         let digits = String(self, radix: 16)
         return String(repeating: "0", count: Swift.max(0, digitCount - digits.utf8.count)) + digits

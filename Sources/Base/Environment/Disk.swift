@@ -1,65 +1,70 @@
-/// A file system, as far as storage needs one.
+/// The file system operations that storage needs.
 ///
-/// Paths are absolute or relative to the process's directory. Every call may block: none belongs on a thread that
+/// Paths are absolute or relative to the working directory. Every call may block, so do not make one on a thread that
 /// others wait for.
 package protocol Disk: Sendable {
-    /// Makes a directory and those above it, with names that are durable; one that exists is fine.
+    /// Durably creates a directory and its parents.
+    ///
+    /// It is not an error if the directory exists.
     func createDirectory(_ path: String) throws(EnvironmentError)
 
-    /// Creates a file for appending and reading, which must not exist yet.
+    /// Creates a file for appending and reading.
+    ///
+    /// The file must not exist yet.
     func createFile(_ path: String) throws(EnvironmentError) -> any DiskFile
 
-    /// Creates a file that has no name: it goes away with its last descriptor, however the process ends.
+    /// Creates an unnamed file on the disk that contains `directory`.
     ///
-    /// `directory`: On whose disk it lies.
+    /// The file is deleted when its last descriptor is closed, however the process ends.
     func createUnnamedFile(in directory: String) throws(EnvironmentError) -> any DiskFile
 
     /// Opens a file for reading.
     func openFile(_ path: String) throws(EnvironmentError) -> any DiskFile
 
-    /// Gives a file another name, replacing one that has it.
+    /// Renames a file, replacing any existing file at the new path.
     func rename(_ path: String, to newPath: String) throws(EnvironmentError)
 
     /// Removes a file or an empty directory.
     ///
-    /// - Throws: `.notFound` where there is none.
+    /// - Throws: `.notFound` if the path does not exist.
     func remove(_ path: String) throws(EnvironmentError)
 
-    /// The names in a directory, sorted, without `.` and `..`.
+    /// Returns the sorted names in a directory, without `.` and `..`.
     func list(_ directory: String) throws(EnvironmentError) -> [String]
 
-    /// Makes names that were created, renamed and removed in a directory durable.
+    /// Makes the creation, renaming and removal of a directory's entries durable.
     func synchronizeDirectory(_ path: String) throws(EnvironmentError)
 }
 
-/// An open file; closed when nothing refers to it any longer.
+/// An open file, which is closed when its last reference is released.
 ///
-/// One thread appends; several may read at once what is already there.
+/// One thread may append while several threads read the existing contents.
 package protocol DiskFile: AnyObject, Sendable {
-    /// What messages call it.
+    /// The path that messages show for the file.
     var path: String { get }
 
-    /// Bytes in the file.
+    /// The size of the file in bytes.
     var size: Int64 { get throws(EnvironmentError) }
 
-    /// Writes all of `bytes` behind the end.
+    /// Appends all of `bytes` to the file.
     ///
-    /// - Throws: Some of them may have been written.
+    /// If this throws, some of the bytes may have been written.
     func append(_ bytes: UnsafeRawBufferPointer) throws(EnvironmentError)
 
-    /// Writes all of `bytes` from `offset` on; several threads may write to ranges that don't overlap.
+    /// Writes all of `bytes` at `offset`.
     ///
-    /// - Throws: Some of them may have been written.
+    /// Several threads may write to ranges that do not overlap. If this throws, some of the bytes may have been
+    /// written.
     func write(_ bytes: UnsafeRawBufferPointer, at offset: Int64) throws(EnvironmentError)
 
-    /// Gives the space of a range back, where the file system can; its bytes are then undefined.
+    /// Frees the disk space of a range if the file system supports it.
+    ///
+    /// The contents of the range are then undefined.
     func discard(_ range: Range<Int64>)
 
-    /// Reads from `offset` until the buffer is full or the file ends.
-    ///
-    /// - Returns: How many bytes were read.
+    /// Reads from `offset` until the buffer is full or the file ends, and returns the number of bytes read.
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(EnvironmentError) -> Int
 
-    /// Makes what was appended durable.
+    /// Makes the appended data durable.
     func synchronize() throws(EnvironmentError)
 }

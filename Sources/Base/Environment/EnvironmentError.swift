@@ -1,24 +1,26 @@
-/// An operation of the outside world that failed.
+/// An error from an operation on the environment, such as the file system.
 ///
-/// The text names the operation, the object, what happened and what to do.
+/// The description names the operation, its object, the cause and the remedy.
 package struct EnvironmentError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// What callers tell apart; everything else is for people.
+    /// The causes that callers distinguish.
+    ///
+    /// The other properties are only for display.
     package enum Reason: Hashable, Sendable {
         /// The disk or the quota on it is full.
         case noSpace
         case notFound
         case alreadyExists
         case notPermitted
-        /// Everything else, with the number of the operating system.
+        /// Any other cause, with the operating system's error number.
         case other(code: Int32)
     }
 
     package let reason: Reason
 
-    /// What was attempted, in the infinitive: "create /x/y".
+    /// The attempted operation as an infinitive, such as "create /x/y".
     package let attempt: String
 
-    /// What the operating system says: "No space left on device (ENOSPC)".
+    /// The operating system's description of the error, such as "No space left on device (ENOSPC)".
     package let detail: String
 
     package init(_ attempt: String, reason: Reason, detail: String) {

@@ -1,6 +1,6 @@
-/// A disk of somebody else, whose files are only read here.
+/// A disk that belongs to another owner and is only read by this process.
 package protocol ReadOnlyDisk: Disk {
-    /// Why an attempt to change something is refused.
+    /// Returns the error for an attempt to modify the disk.
     func refusal(_ attempt: String) -> EnvironmentError
 }
 

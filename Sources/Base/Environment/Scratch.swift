@@ -1,10 +1,10 @@
-/// Makes directories for files that a process needs only while it lives.
+/// A factory of temporary directories for files that a process needs only while it runs.
 package protocol ScratchSpace: Sendable {
-    /// Makes an empty directory below another, which is made where there is none.
+    /// Creates an empty directory inside `directory`, which is created if it does not exist.
     func makeDirectory(in directory: String) throws(EnvironmentError) -> any ScratchDirectory
 }
 
-/// A directory that goes away with everything in it when nothing refers to it any longer.
+/// A temporary directory that is deleted with its contents when its last reference is released.
 package protocol ScratchDirectory: AnyObject, Sendable {
     var path: String { get }
 }

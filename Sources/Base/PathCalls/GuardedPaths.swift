@@ -1,9 +1,9 @@
 internal import Glibc
 internal import Synchronization
 
-/// What no program may reach though the process that runs it may: the keys and logs of a node.
+/// The paths that user programs must not access although their process can, such as a node's keys and logs.
 ///
-/// A node says what it is, and its workers inherit that in a variable. Elsewhere nothing is guarded.
+/// A node sets the paths, and its workers inherit them through an environment variable. Other processes guard no paths.
 package enum GuardedPaths {
     private static let variable = "WEIR_GUARDED_PATHS"
     private static let paths = Mutex(Self.inherited)
@@ -13,9 +13,10 @@ package enum GuardedPaths {
         return unsafe String(cString: text).split(separator: "\n").map { String($0) }
     }
 
-    /// Guards files and directories, whether they are there yet or not, in this process and in those that it starts from now on.
+    /// Guards files and directories, which need not exist yet, in this process and in the processes that it starts
+    /// afterwards.
     ///
-    /// Call it before there are threads: they may look at variables.
+    /// Call this before starting any threads, because they may read the environment.
     package static func add(_ added: [String]) {
         self.paths.withLock { paths in
             paths += added.map { Self.resolved($0) }
@@ -23,7 +24,7 @@ package enum GuardedPaths {
         }
     }
 
-    /// Whether a path leads to one of them, or into it, through whatever links.
+    /// Returns whether a path resolves to a guarded path or to something inside one, after following symbolic links.
     package static func include(_ path: String) -> Bool {
         let paths = self.paths.withLock { $0 }
         guard !paths.isEmpty else { return false }
@@ -31,7 +32,7 @@ package enum GuardedPaths {
         return paths.contains { path == $0 || path.hasPrefix($0 + "/") }
     }
 
-    /// The path without links and dots, as far as it exists.
+    /// Returns the path with symbolic links, `.` and `..` resolved in the part of it that exists.
     private static func resolved(_ path: String) -> String {
         if let real = PathCalls.real(path.isEmpty ? "." : path) { return real }
         guard let slash = path.lastIndex(of: "/") else { return self.resolved("") + "/" + path }

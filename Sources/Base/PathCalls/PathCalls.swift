@@ -1,11 +1,11 @@
 package import Glibc
 
-/// The system calls that take paths.
+/// Wrappers for the system calls that take paths.
 ///
-/// C ends a text at its first zero: for `"data\0"` the kernel would read, replace or remove `data`. A path with a zero in it
-/// is refused here with `EINVAL`, and nothing else in Weir hands paths to C.
+/// A C string ends at its first zero byte, so for `"data\0"` the kernel would read, replace or remove `data`. These
+/// wrappers reject such a path with `EINVAL`, and nothing else in Weir passes paths to C.
 ///
-/// They answer as the C functions do: -1 or nil, and the reason in `errno`.
+/// They report failure as the C functions do: they return -1 or nil and set `errno`.
 package enum PathCalls {
     package static func open(_ path: String, _ flags: Int32, _ mode: mode_t = 0) -> Int32 {
         unsafe self.pass(path, failure: -1) { unsafe Glibc.open($0, flags, mode) }
@@ -19,7 +19,7 @@ package enum PathCalls {
         unsafe self.pass(path, failure: -1) { unsafe rmdir($0) }
     }
 
-    /// Removes the name of a file, or of a link whatever it leads to.
+    /// Removes a file, or a symbolic link regardless of its target.
     package static func unlink(_ path: String) -> Int32 {
         unsafe self.pass(path, failure: -1) { unsafe Glibc.unlink($0) }
     }
@@ -44,28 +44,28 @@ package enum PathCalls {
         unsafe self.pass(path, failure: -1) { unsafe faccessat(AT_FDCWD, $0, mode, AT_EACCESS) }
     }
 
-    /// Gives a file or directory other rights.
+    /// Changes the permissions of a file or directory.
     package static func change(_ path: String, to mode: mode_t) -> Int32 {
         unsafe self.pass(path, failure: -1) { unsafe chmod($0, mode) }
     }
 
-    /// Puts what the file system knows of a path into `status`.
+    /// Stores the metadata of a path in `status`.
     ///
-    /// `followsLinks`: Whether a symbolic link stands for what it leads to.
+    /// If `followsLinks` is true, a symbolic link is resolved to its target.
     package static func status(_ path: String, _ status: inout stat, followsLinks: Bool = true) -> Int32 {
         unsafe self.pass(path, failure: -1) {
             unsafe fstatat(AT_FDCWD, $0, &status, followsLinks ? 0 : AT_SYMLINK_NOFOLLOW)
         }
     }
 
-    /// The path without links and dots.
+    /// Returns the canonical path, without symbolic links, `.` or `..`.
     package static func real(_ path: String) -> String? {
         guard let resolved = unsafe self.pass(path, failure: nil, to: { unsafe realpath($0, nil) }) else { return nil }
         defer { unsafe free(resolved) }
         return unsafe String(cString: resolved)
     }
 
-    /// Calls a C function with a path, or answers `failure` where C would take the path for another one.
+    /// Calls a C function with a path, or returns `failure` if the path contains a zero byte.
     package static func pass<Result>(
         _ path: String,
         failure: Result,

@@ -1,9 +1,10 @@
-/// How much memory this process could still take.
+/// The amount of memory that this process could still allocate.
 package enum AvailableMemory {
-    /// Bytes that can be used without swapping or being killed: what the machine has left, or less where a control
-    /// group (a container, a systemd unit) allows less.
+    /// Returns the number of bytes that can be used without swapping or being killed, or nil if the kernel does not
+    /// report it.
     ///
-    /// Nil where the kernel doesn't tell.
+    /// This is the machine's available memory, or less if a control group (a container or a systemd unit) sets a lower
+    /// limit.
     package static func bytes() -> Int64? {
         let machine = TextFile.read("/proc/meminfo").flatMap { TextFile.kibibytes("MemAvailable", in: $0) }
         let group = self.controlGroupBytes(
@@ -14,10 +15,10 @@ package enum AvailableMemory {
         return group.map { min($0, machine) } ?? machine
     }
 
-    /// What the control groups of a process leave it, the tightest of them and of those around it.
+    /// Returns the memory left under the tightest limit of a process's control groups and their ancestors.
     ///
-    /// `membership` is the text of `/proc/self/cgroup`: lines `NUMBER:CONTROLLERS:PATH`, with 0 and no controllers for
-    /// version 2.
+    /// `membership` is the contents of `/proc/self/cgroup`, with lines of the form `NUMBER:CONTROLLERS:PATH`. Version 2
+    /// has the number 0 and no controllers.
     static func controlGroupBytes(membership: String, read: (String) -> String?) -> Int64? {
         ControlGroup.all(of: "memory", membership: membership)
             .compactMap { group in
@@ -27,14 +28,14 @@ package enum AvailableMemory {
     }
 }
 
-/// The files in which a version of control groups keeps its figures.
+/// The names of the files in which one version of control groups reports memory limits and usage.
 private struct ControlGroupFiles {
     let limits: [String]
     let usage: String
     let reclaimable: [String]
 
     static let version2 = ControlGroupFiles(
-        // Beyond `high` the kernel slows processes down until they crawl; beyond `max` it ends them.
+        // The kernel throttles processes severely above `high`, and kills them above `max`.
         limits: ["memory.max", "memory.high"],
         usage: "memory.current",
         reclaimable: ["inactive_file", "active_file"]
@@ -52,7 +53,7 @@ private struct ControlGroupFiles {
             let limit = self.limits.compactMap({ read("\(directory)/\($0)").flatMap(Self.number) }).min(),
             let usage = read("\(directory)/\(self.usage)").flatMap(Self.number)
         else { return nil }
-        // Cached files count as used, though the kernel drops them when somebody needs the memory.
+        // The usage includes cached files, although the kernel drops them when memory is needed.
         let statistics = read("\(directory)/memory.stat") ?? ""
         let lines = statistics.split(separator: "\n").map { $0.split(separator: " ").map(String.init) }
         let cached = lines.filter { $0.count == 2 && self.reclaimable.contains($0[0]) }.compactMap { Int64($0[1]) }

@@ -3,25 +3,28 @@ package import Environment
 private import Glibc
 private import Synchronization
 
-/// A process that this one started, from a program's file.
+/// A child process that runs an executable file.
 ///
-/// Somebody must call ``wait()``, or it stays among the processes after its end.
+/// The owner must call ``wait()``, or the process remains a zombie after it exits.
 package final class ChildProcess: Sendable {
     package let identifier: Int32
 
-    /// Once it was waited for the number may be another process's.
+    /// Whether the process has been reaped, after which its ID may belong to another process.
     private let hasEnded = Mutex(false)
     private let wasEndedHere = Atomic<Bool>(false)
 
-    /// Where its standard error is read; -1 where it goes to this process's.
+    /// The descriptor from which the child's standard error is read, or -1 if the child inherits this process's
+    /// standard error.
     private let errors: Int32
 
     /// The program that this process runs.
     package static let ownProgram = "/proc/self/exe"
 
-    /// Starts `path` with arguments, the first behind its name, and one variable more than this process has.
+    /// Starts `path` with `arguments`, which exclude the program name, and with `variable` added to this process's
+    /// environment.
     ///
-    /// It inherits standard error, unless somebody reads that with ``readErrors()``, and no other descriptor.
+    /// The child inherits standard error, unless the caller reads it with ``readErrors()``. It inherits no other
+    /// descriptor.
     package init(
         _ path: String,
         arguments: [String],
@@ -51,12 +54,12 @@ package final class ChildProcess: Sendable {
 
     deinit { if self.errors >= 0 { close(self.errors) } }
 
-    /// Bytes that are read at once.
+    /// The maximum number of bytes per read.
     private static let readLimit = 64 << 10
 
-    /// What it wrote to standard error since it was last asked; waits until there is something.
+    /// Waits for the child to write to standard error, and returns the bytes written since the last call.
     ///
-    /// - Returns: Nil when it has ended, or nobody reads that.
+    /// Returns nil if the child has exited or its standard error is not captured.
     package func readErrors() -> [UInt8]? {
         guard self.errors >= 0 else { return nil }
         var count = 0
@@ -69,7 +72,7 @@ package final class ChildProcess: Sendable {
         return bytes.isEmpty ? nil : bytes
     }
 
-    /// Calls `body` with pointers to texts that end with a zero.
+    /// Calls `body` with pointers to zero-terminated strings.
     private static func withPointers(
         to texts: ArraySlice<[CChar]>,
         _ pointers: [UnsafeMutablePointer<CChar>?],
@@ -81,22 +84,22 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    /// Ends it by SIGKILL, unless it has ended.
+    /// Kills the process with SIGKILL, unless it has already ended.
     package func end() {
         self.hasEnded.withLock { hasEnded in
             guard !hasEnded else { return }
-            // One that is dying already has another reason.
+            // A process that is already exiting has a different cause of death.
             if !self.isExiting { self.wasEndedHere.store(true, ordering: .relaxed) }
             kill(self.identifier, SIGKILL)
         }
     }
 
-    /// Whether the kernel is taking it apart, as `/proc/PID/stat` says (proc_pid_stat(5), field 9).
+    /// Whether the process is exiting, according to `/proc/PID/stat` (proc_pid_stat(5), field 9).
     private var isExiting: Bool {
         guard let file = try? LocalDisk().openFile("/proc/\(self.identifier)/stat") else { return true }
         var bytes = [UInt8](repeating: 0, count: 1_024)
         let count = unsafe bytes.withUnsafeMutableBytes { (try? unsafe file.read(at: 0, into: $0)) ?? 0 }
-        // The name before the last bracket may hold anything.
+        // The command name before the last parenthesis may contain any character.
         let text = String(decoding: bytes.prefix(count), as: UTF8.self)
         let fields = text.split(separator: ")").last?.split(separator: " ") ?? []
         guard fields.count > 6, let flags = UInt64(fields[6]) else { return true }
@@ -106,9 +109,11 @@ package final class ChildProcess: Sendable {
     /// `PF_EXITING` of the kernel's `include/linux/sched.h`.
     private static let exitingFlag: UInt64 = 4
 
-    /// Waits for its end, and says how that came: once.
+    /// Waits for the process to end and returns the cause.
+    ///
+    /// Call this only once.
     package func wait() -> ProcessEnd {
-        // First without taking its number away, which ``end()`` may be about to use.
+        // Wait without reaping first, because ``end()`` may be about to use the process ID.
         var information = unsafe siginfo_t()
         while unsafe waitid(P_PID, id_t(self.identifier), &information, WEXITED | WNOWAIT) != 0 && errno == EINTR {}
         return self.hasEnded.withLock { hasEnded in
@@ -131,9 +136,9 @@ package final class ChildProcess: Sendable {
     }
 }
 
-/// What this process writes without anybody's help.
+/// Direct, unbuffered access to this process's output streams.
 package enum ProcessOutput {
-    /// Writes all of it to standard error, or what is taken there.
+    /// Writes the bytes to standard error, and stops early if a write fails.
     package static func writeErrors(_ bytes: [UInt8]) {
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -148,8 +153,7 @@ package enum ProcessOutput {
 }
 
 extension ProcessOutput {
-    /// From here on what this process writes to standard output comes out where errors do, but for who has the descriptor that
-    /// this gives.
+    /// Redirects standard output to standard error, and returns a descriptor for the original standard output.
     package static func takeOutput() -> Int32 {
         let descriptor = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1)
         guard descriptor >= 0 else { return STDOUT_FILENO }
@@ -158,19 +162,22 @@ extension ProcessOutput {
     }
 }
 
-/// How this process stands beside others.
+/// Controls for this process's priority relative to other processes, its output and its exit.
 package enum ProcessRank {
-    /// Lets the kernel end this process before others where memory runs out; where that isn't permitted nothing changes.
+    /// Makes this process the preferred victim of the out-of-memory killer.
+    ///
+    /// Does nothing if that is not permitted.
     package static func giveWayInMemory() { _ = weir_offer_to_out_of_memory() }
 
-    /// Gives this process the nice value of the one that started it: it has that of the thread that did, which may be another.
+    /// Sets this process's nice value to that of its parent process.
     ///
-    /// Where that isn't permitted nothing changes. Call it before there are threads.
+    /// A process inherits the value of the thread that started it, which may differ. This does nothing if the change is
+    /// not permitted. Call it before starting any threads.
     package static func takePriorityOfParent() { _ = weir_take_priority_of_parent() }
 
-    /// From here on what goes to standard output comes out where errors do.
+    /// Redirects standard output to standard error.
     package static func sendOutputToErrors() { _ = dup2(STDERR_FILENO, STDOUT_FILENO) }
 
-    /// Ends the process at once, whatever its threads are doing.
+    /// Exits the process immediately, whatever its threads are doing.
     package static func endNow(code: Int32) -> Never { _exit(code) }
 }

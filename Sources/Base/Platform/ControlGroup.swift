@@ -1,4 +1,4 @@
-/// A group of processes with limits of its own: a container, a unit of systemd.
+/// A group of processes with its own resource limits, such as a container or a systemd unit.
 ///
 /// Source: cgroups(7); the kernel's "Control Group v2".
 struct ControlGroup {
@@ -7,10 +7,12 @@ struct ControlGroup {
 
     private static let root = "/sys/fs/cgroup"
 
-    /// The groups that limit a process in something, from its own up to the root: each of them counts.
+    /// Returns the groups that limit one resource of a process, from its own group up to the root.
     ///
-    /// `controller` is that something: `memory`, `cpu`. `membership` is the text of `/proc/self/cgroup`: lines
-    /// `NUMBER:CONTROLLERS:PATH`, with 0 and no controllers for version 2.
+    /// All their limits apply.
+    ///
+    /// `controller` names the resource, such as `memory` or `cpu`. `membership` is the contents of `/proc/self/cgroup`,
+    /// with lines of the form `NUMBER:CONTROLLERS:PATH`. Version 2 has the number 0 and no controllers.
     static func all(of controller: String, membership: String) -> [ControlGroup] {
         var groups: [ControlGroup] = []
         for line in membership.split(separator: "\n") {

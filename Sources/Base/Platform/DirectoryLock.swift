@@ -2,19 +2,19 @@ package import Environment
 private import Glibc
 internal import PathCalls
 
-/// A directory that one process at a time may use, as long as this lives: also a process that is killed lets go of it.
+/// An exclusive lock on a directory, held until this object is released or the process ends, even if it is killed.
 ///
 /// Source: flock(2), on a file in the directory.
 package final class DirectoryLock: Sendable {
     private let descriptor: Int32
 
-    /// It may lie among temporary files.
+    /// A lock that keeps temporary-file cleaners away, because the directory may be in a temporary location.
     private let cleaningLock: LockedDirectory
 
-    /// Makes the directory where there is none, and locks it.
+    /// Creates the directory if necessary, and locks it.
     ///
-    /// - Returns: Nil where another process, or another lock of this one, has it, and for longer than a process takes to be
-    ///   gone that was killed.
+    /// Returns nil if another process, or another lock in this process, holds the lock for longer than a killed process
+    /// takes to exit.
     package init?(_ directory: String) throws(EnvironmentError) {
         try LocalDisk().createDirectory(directory)
         let path = "\(directory)/lock"
@@ -30,7 +30,7 @@ package final class DirectoryLock: Sendable {
         return nil
     }
 
-    /// Two seconds in all: a process with much memory isn't gone at once.
+    /// The number of attempts, which take two seconds in total because a process with a lot of memory is slow to exit.
     private static let attempts = 100
     private static let pauseMicroseconds: UInt32 = 20_000
 

@@ -1,32 +1,34 @@
 internal import Glibc
 internal import Synchronization
 
-/// Points of checkpoints, deliveries and actors at which a process can be made to end as if it were killed, to test that nothing is lost
-/// or doubled whichever comes next.
+/// A point in checkpointing, delivery or actor processing at which a test can kill the process, to check that nothing
+/// is lost or duplicated.
 ///
-/// `WEIR_FAILPOINT=manifest-written` ends the process when it first comes to that point, `manifest-written:3` when it comes there
-/// for the third time. Without the variable a point costs a look at a constant.
+/// `WEIR_FAILPOINT=manifest-written` kills the process when it first reaches that point, and `manifest-written:3` when
+/// it reaches the point for the third time. If the variable is not set, a point costs one read of a constant.
 package enum Failpoint: String, CaseIterable, Sendable {
-    /// Barriers go in at the readers.
+    /// Barriers are injected at the readers.
     case checkpointTriggered = "checkpoint-triggered"
 
-    /// A subtask's output of an epoch is in a file without a name that counts; it has one.
+    /// A subtask's output for an epoch has been written to a file that does not yet have its final name; then the file
+    /// has that name.
     case outboxWritten = "outbox-written"
     case outboxSynced = "outbox-synced"
 
-    /// All parts of a checkpoint have come; their blobs are written; the manifest is.
+    /// In order: all parts of a checkpoint have arrived; their blobs have been written; the manifest has been written.
     case partsCollected = "parts-collected"
     case stateWritten = "state-written"
     case manifestWritten = "manifest-written"
 
-    /// What sinks commit by themselves, such as part files, is visible.
+    /// The output that sinks commit themselves, such as part files, has become visible.
     case sinksCommitted = "sinks-committed"
 
-    /// Earlier deliverers are about to be fenced; they are, and the marker is read.
+    /// In order: earlier deliverers are about to be fenced; they have been fenced and the marker has been read.
     case fenceBegun = "fence-begun"
     case markerRead = "marker-read"
 
-    /// A delivery's transaction is open; it has all records; it is committed; that is recorded beside the manifests.
+    /// In order: a delivery's transaction is open; it has all its records; it has committed; the commit has been
+    /// recorded next to the manifests.
     case transactionBegun = "transaction-begun"
     case recordsWritten = "records-written"
     case transactionCommitted = "transaction-committed"
@@ -35,19 +37,20 @@ package enum Failpoint: String, CaseIterable, Sendable {
     /// One transaction of a job's output to a map, a queue or actors has committed.
     case partCommitted = "part-committed"
 
-    /// A checkpoint that newer ones replace is about to be removed; it is.
+    /// In order: a superseded checkpoint is about to be removed; it has been removed.
     case removalBegun = "removal-begun"
     case removalEnded = "removal-ended"
 
-    /// Going on: sinks know what the checkpoint counts as written.
+    /// A job is resuming, and its sinks have been told which output the checkpoint records as written.
     case sinksResumed = "sinks-resumed"
 
-    /// An actor is about to take a letter; it has taken those of a turn; the log has the turn.
+    /// In order: an actor is about to process a message; it has processed the messages of a turn; the turn has been
+    /// committed to the log.
     case stepBegun = "step-begun"
     case turnEnded = "turn-ended"
     case turnCommitted = "turn-committed"
 
-    /// The top level of a program is about to write to its log; the log has it.
+    /// In order: the top level of a program is about to write to its log; the write has committed.
     case programWriting = "program-writing"
     case programWritten = "program-written"
 
@@ -55,7 +58,7 @@ package enum Failpoint: String, CaseIterable, Sendable {
     private static let armed: (point: Failpoint, count: Int)? = Self.read()
     private static let reached = Atomic<Int>(0)
 
-    /// What is wrong with the variable; nil: nothing, or it isn't set.
+    /// An error message if the environment variable is set to an invalid value, or nil otherwise.
     package static var problem: String? {
         guard let text = ProcessEnvironment.value(self.variable), self.armed == nil else { return nil }
         let names = self.allCases.map(\.rawValue).joined(separator: ", ")
@@ -70,12 +73,13 @@ package enum Failpoint: String, CaseIterable, Sendable {
         return (point, count)
     }
 
-    /// The process comes here: it may be its end.
+    /// Records that the process has reached this point, and kills the process if the point is armed and its count is
+    /// reached.
     package func reach() {
         guard let armed = Self.armed, armed.point == self else { return }
         guard Self.reached.add(1, ordering: .relaxed).newValue == armed.count else { return }
         kill(getpid(), SIGKILL)
-        // The signal may come a moment later: nothing happens behind the point.
+        // The signal may arrive slightly later, and nothing must run after this point.
         while true { pause() }
     }
 }

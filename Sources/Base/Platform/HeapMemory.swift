@@ -2,19 +2,21 @@ private import CPlatform
 
 /// The heap of this process.
 package enum HeapMemory {
-    /// Blocks of more bytes are given back to the kernel when they are freed: few things are larger, and what isn't a
-    /// table belongs to one long record.
+    /// The size above which freed blocks are returned to the kernel.
+    ///
+    /// Few allocations are larger: only tables and the buffers of single long records.
     private static let keptBytes = 4 << 20
 
-    /// Makes the heap give large blocks back at once, and not keep their space for others.
+    /// Makes the allocator return large blocks to the kernel as soon as they are freed.
     ///
-    /// Otherwise it keeps, for each thread, as much as its largest blocks took together. Call it before there are threads.
+    /// Otherwise it retains, for each thread, the combined size of that thread's largest blocks. Call this before
+    /// starting any threads.
     package static func returnLargeBlocks() {
         weir_return_large_blocks(Int32(self.keptBytes))
     }
 
-    /// Gives back to the kernel what was freed: the heap keeps it otherwise, for as long as the process runs.
+    /// Returns freed memory to the kernel, which the allocator otherwise retains until the process exits.
     ///
-    /// Takes milliseconds, for which other threads may wait that want memory.
+    /// This takes milliseconds, during which other threads that allocate may block.
     package static func returnFree() { weir_return_free_memory() }
 }

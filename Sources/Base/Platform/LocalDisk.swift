@@ -18,21 +18,21 @@ package struct LocalDisk: Disk {
             guard errno == EEXIST else { throw .last("create the directory '\(path)'") }
             return
         }
-        // Something of that name is there: fine if it is a directory.
+        // The path already exists, which is fine if it is a directory.
         guard failure == EEXIST, PathCalls.access(path + "/.", F_OK) == 0 else {
             throw .system("create the directory '\(path)'", code: failure)
         }
     }
 
-    /// Makes the name of a new directory durable: whoever puts something durable into it relies on that.
+    /// Makes the entry of a new directory durable, because callers that store durable files in it rely on that.
     private func synchronizeName(of path: String) throws(EnvironmentError) {
         let slash = path.lastIndex(of: "/")
         let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
         let descriptor = PathCalls.open(parent, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        // Not everybody who may put something into a directory may look into it.
+        // A user may have write permission on a directory without read permission.
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }
-        // Some file systems, such as those of containers' volumes, have nothing to sync there.
+        // Some file systems, such as those of container volumes, do not support syncing a directory.
         guard fsync(descriptor) == 0 || errno == EINVAL || errno == EOPNOTSUPP else {
             throw .last("make the name of '\(path)' durable")
         }
@@ -47,7 +47,8 @@ package struct LocalDisk: Disk {
     package func createUnnamedFile(in directory: String) throws(EnvironmentError) -> any DiskFile {
         let descriptor = unsafe PathCalls.pass(directory, failure: -1) { unsafe weir_open_unnamed($0) }
         if descriptor >= 0 { return LocalFile(path: directory, descriptor: descriptor) }
-        // Old kernels answer EISDIR, file systems that can't EOPNOTSUPP: a name that goes away at once does as well.
+        // Old kernels return EISDIR and file systems without support return EOPNOTSUPP. Then create a named file and
+        // unlink it immediately.
         guard errno == EOPNOTSUPP || errno == EISDIR || errno == EINVAL else {
             throw .last("create a temporary file in '\(directory)'")
         }
@@ -87,13 +88,13 @@ package struct LocalDisk: Disk {
         return names.sorted()
     }
 
-    /// Removes a directory with everything in it, as far as that is possible.
+    /// Removes a directory and its contents, ignoring errors.
     ///
-    /// Of a link only the name goes: what it leads to is somebody else's.
+    /// Symbolic links are removed but not followed.
     package func removeTree(_ path: String) {
         if (try? self.remove(path)) != nil { return }
         var status = stat()
-        // A link that can't be removed would be listed as what it leads to.
+        // Listing a symbolic link that could not be removed would list its target.
         guard PathCalls.status(path, &status, followsLinks: false) == 0, status.st_mode & S_IFMT == S_IFDIR,
             let names = try? self.list(path)
         else { return }
@@ -153,7 +154,7 @@ package final class LocalFile: DiskFile {
     }
 
     package func discard(_ range: Range<Int64>) {
-        // Where the file system can't, the space comes back when the file goes away.
+        // If the file system does not support holes, the space is freed when the file is deleted.
         weir_punch_hole(self.descriptor, range.lowerBound, range.upperBound - range.lowerBound)
     }
 
@@ -180,7 +181,8 @@ package final class LocalFile: DiskFile {
     }
 
     package func synchronize() throws(EnvironmentError) {
-        // Bytes and length, and not when they were written: that would cost a commit of the file system's journal.
+        // Sync the data and the length but not the modification time, which would cost a commit of the file system's
+        // journal.
         guard fdatasync(self.descriptor) == 0 else { throw .last("make '\(self.path)' durable") }
     }
 }

@@ -4,21 +4,23 @@ internal import PathCalls
 
 /// Scratch directories on the disks of this machine.
 ///
-/// Beside each directory lies a file that its process has locked. Whoever gets the lock of such a file knows that the process
-/// is gone, however it ended, and removes both. A file without its directory belongs to a process that is about to make it:
-/// that one looks again whether its file is still there once it has the lock.
+/// Each directory has a sibling lock file that the owning process holds. A process that acquires such a lock knows that
+/// the owner has ended, and removes both. A lock file without a directory belongs to a process that is about to create
+/// the directory, so that process checks that its file still exists once it has the lock.
 ///
-/// The directory is locked as well, and the file has the sticky bit: what cleans temporary directories passes over such ones
+/// The directory is also locked, and the file has the sticky bit, so that temporary-file cleaners skip both
 /// (tmpfiles.d(5), "Age"; XDG Base Directory Specification, "XDG_RUNTIME_DIR").
 package struct LocalScratchSpace: ScratchSpace {
     private static let prefix = ".weir-state-"
     private static let suffix = ".lock"
 
-    /// Names that are tried.
+    /// The maximum number of random names to try.
     private static let attemptLimit = 16
     private let entropy = SystemEntropy()
 
-    /// Where they lie unless somebody says where: on a disk, as they are made when memory is full.
+    /// The default location of scratch directories.
+    ///
+    /// It must be on a disk, because the directories are created when memory is full.
     package static var standardDirectory: String { ProcessEnvironment.value("TMPDIR") ?? "/var/tmp" }
 
     package init() {}
@@ -50,7 +52,9 @@ package struct LocalScratchSpace: ScratchSpace {
         return unsafe fstat(descriptor, &status) == 0 && status.st_nlink > 0
     }
 
-    /// Removes what processes have left in a directory that ended without a chance to; what can't be removed stays.
+    /// Removes the scratch directories of processes that ended without cleaning up.
+    ///
+    /// Errors are ignored.
     package func removeLeftovers(in directory: String) {
         guard let names = try? LocalDisk().list(directory) else { return }
         for name in names where name.hasPrefix(Self.prefix) && name.hasSuffix(Self.suffix) {
@@ -61,14 +65,14 @@ package struct LocalScratchSpace: ScratchSpace {
                 close(lock)
                 continue
             }
-            // Removes them, and lets go of the lock.
+            // The deinitialiser removes the directory and the lock file, and releases the lock.
             let path = String(lockPath.dropLast(Self.suffix.count))
             _ = LocalScratchDirectory(path: path, lockPath: lockPath, lock: lock)
         }
     }
 }
 
-/// A directory that goes with everything in it.
+/// A scratch directory that is deleted with its contents when this object is released.
 final class LocalScratchDirectory: ScratchDirectory {
     let path: String
     private let lockPath: String
@@ -84,7 +88,7 @@ final class LocalScratchDirectory: ScratchDirectory {
 
     deinit {
         LocalDisk().removeTree(self.path)
-        // Last, so that others look again if anything was left.
+        // Remove the lock file last, so that another process can finish an interrupted cleanup.
         _ = PathCalls.unlink(self.lockPath)
         close(self.lock)
     }

@@ -1,9 +1,9 @@
 private import Glibc
 internal import PathCalls
 
-/// Keeps what cleans temporary directories away from one for as long as this lives, where that is possible.
+/// A best-effort lock that protects a directory from temporary-file cleaners while this object exists.
 ///
-/// Source: tmpfiles.d(5), "Age": a directory that is locked is passed over, with everything below it.
+/// Source: tmpfiles.d(5), "Age": a locked directory is skipped, with everything below it.
 final class LockedDirectory: Sendable {
     private let descriptor: Int32
 

@@ -1,8 +1,8 @@
 private import Glibc
 
-/// How busy this machine is.
+/// The load on this machine.
 package enum MachineLoad {
-    /// How many threads wanted a processor in the last minute, on average; nil where the kernel doesn't tell.
+    /// Returns the one-minute load average, or nil if the kernel does not report it.
     package static func average() -> Double? {
         var average = 0.0
         return unsafe getloadavg(&average, 1) == 1 ? average : nil

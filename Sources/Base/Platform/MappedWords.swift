@@ -2,21 +2,22 @@ package import Environment
 private import Glibc
 internal import PathCalls
 
-/// Numbers in a file that are written like memory: they outlast the death of the process, not that of the machine.
+/// An array of 64-bit words in a memory-mapped file, which survives a crash of the process but not of the machine.
 ///
-/// Isolation: any thread, each with places of its own.
+/// Isolation: any thread may access it, but each thread must use its own indices.
 @safe
 package final class MappedWords: Sendable {
-    // SAFETY: mapped before the object is shared and unmapped last; places are checked, and threads share none.
+    // SAFETY: mapped before the object is shared and unmapped last. Indices are checked, and no two threads use the
+    // same one.
     private nonisolated(unsafe) let words: UnsafeMutablePointer<UInt64>
     private let count: Int
 
-    /// Opens the file, or makes one of zeros.
+    /// Opens the file, or creates it filled with zeros.
     package init(_ path: String, count: Int) throws(EnvironmentError) {
         let descriptor = PathCalls.open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw .last("open '\(path)'") }
         defer { close(descriptor) }
-        // A write into a hole of a full disk would end the process.
+        // Writing into a hole when the disk is full would crash the process.
         errno = posix_fallocate(descriptor, 0, 8 * count)
         guard errno == 0, let start = unsafe mmap(nil, 8 * count, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor, 0),
             unsafe start != MAP_FAILED

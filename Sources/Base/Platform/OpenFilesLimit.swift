@@ -1,11 +1,15 @@
 private import Glibc
 
-/// How many files and connections this process may have open.
+/// The limit on the number of files and connections that this process may have open.
 package enum OpenFilesLimit {
-    /// More isn't needed, and some machines allow a thousand times as many.
+    /// The highest limit to request.
+    ///
+    /// More is not needed, although some machines allow a thousand times as many.
     private static let most: rlim_t = 1 << 20
 
-    /// Takes as many as the system allows: shells start processes with 1,024, for programs that call `select`, which this isn't.
+    /// Raises the soft limit to the hard limit, up to a maximum.
+    ///
+    /// Shells set a limit of 1,024 for the sake of programs that call `select`, which Weir does not.
     ///
     /// Source: systemd.exec(5), "LimitNOFILE=".
     package static func raise() {
@@ -14,7 +18,7 @@ package enum OpenFilesLimit {
         let wanted = min(limit.rlim_max, self.most)
         guard limit.rlim_cur < wanted else { return }
         limit.rlim_cur = wanted
-        // Where that is refused it stays as it was.
+        // If the call fails, the old limit stays in effect.
         _ = unsafe setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
     }
 }

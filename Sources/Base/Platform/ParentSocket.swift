@@ -57,7 +57,7 @@ package final class ParentSocket: Sendable {
         of process: pid_t,
         _ attach: (Int32, UnsafePointer<sockaddr>, socklen_t) -> Bool
     ) throws(EnvironmentError) -> Int32 {
-        // Containers on one network may give their processes the same number.
+        // Processes in different containers on one network may have the same process ID.
         var namespace = stat()
         _ = PathCalls.status("/proc/self/ns/pid", &namespace, followsLinks: true)
         let name = [0] + Array("weir-\(service)-\(namespace.st_ino)-\(process)".utf8)

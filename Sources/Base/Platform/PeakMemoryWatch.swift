@@ -1,30 +1,30 @@
 private import Glibc
 private import Synchronization
 
-/// Keeps the most anonymous memory that the process had, which the kernel doesn't.
+/// A monitor of the process's peak anonymous memory, which the kernel does not record.
 ///
-/// A thread looks fifty times a second: shorter peaks go unseen unless ``sample()`` is called at them.
+/// A thread takes 50 samples per second, so shorter peaks are missed unless ``sample()`` is called during them.
 package final class PeakMemoryWatch: Sendable {
     private let peak = Atomic<Int64>(0)
 
     package init() {}
 
-    /// The most that was seen.
+    /// The largest amount of anonymous memory sampled so far.
     package var anonymousBytesPeak: Int64 { self.peak.load(ordering: .relaxed) }
 
-    /// Looks now.
+    /// Takes a sample and returns the peak so far.
     @discardableResult
     package func sample() -> Int64 {
         let now = ProcessUsage.anonymousBytesNow()
         return self.peak.max(now, ordering: .relaxed).newValue
     }
 
-    /// Looks again and again while `body` runs.
+    /// Takes samples periodically while `body` runs.
     package func watch<Outcome, Failure: Error>(
         during body: () throws(Failure) -> Outcome
     ) throws(Failure) -> Outcome {
         let isRunning = WatchFlag()
-        // Without the thread only the two samples below are taken: figures for people aren't worth a failure.
+        // If the thread cannot be started, only the two samples below are taken. The statistic is not worth a failure.
         let thread = try? PinnedThreads(count: 1, name: "weir-memory", isPinned: false) { _ in
             while isRunning.value.load(ordering: .relaxed) {
                 self.sample()

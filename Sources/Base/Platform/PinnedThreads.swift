@@ -3,22 +3,29 @@ package import Environment
 private import Glibc
 private import Synchronization
 
-/// Threads of the operating system, each on a processor of its own, that run one closure each.
+/// A set of operating system threads, each pinned to its own processor and running one closure.
 ///
-/// Thread `i` is pinned to the `i`-th processor that this process may use, round and round where there are more
-/// threads. Where pinning isn't permitted the threads run anyway; where a control group gives the process less time than all its
-/// processors have, the kernel places them: others would be pinned to the same ones.
+/// Thread `i` is pinned to the `i`-th processor that this process may use, wrapping around if there are more threads
+/// than
+/// processors. If pinning is not permitted, the threads run unpinned. They are also unpinned if a control group's CPU
+/// quota is
+/// less than the allowed processors, because other processes would be pinned to the same processors.
 ///
-/// Threads that libraries make on one of these run on any processor.
+/// Threads that libraries create from these threads may run on any processor.
 ///
 /// ## Order of calls
-/// `init` starts them, `join` waits for them, and so does giving the value up: threads aren't cancelled, their closures
-/// must come to an end.
+/// `init` starts the threads. `join` waits for them, and so does destroying the value. The threads are never cancelled,
+/// so their
+/// closures must return.
 package struct PinnedThreads: ~Copyable {
-    /// Stacks of this size are reserved, not used: a page is only taken when it is touched.
+    /// The stack size of each thread.
+    ///
+    /// The space is only reserved, and a page is allocated when it is first touched.
     private static let stackBytes = 8 * 1_024 * 1_024
 
-    /// Once, before any thread is pinned; where that isn't possible they are as slow as the thread that makes them is busy.
+    /// One-time setup, run before any thread is pinned, that stops new threads from inheriting a pinned processor.
+    ///
+    /// If it fails, a new thread competes for the processor of the thread that created it.
     private static let unpinsOthers: Void = { _ = weir_unpin_new_threads() }()
 
     private let threads: [pthread_t]
@@ -26,12 +33,12 @@ package struct PinnedThreads: ~Copyable {
     /// Starts `count` threads that run `body` with their index.
     ///
     /// - Parameters:
-    ///   - count: At least 1.
-    ///   - name: As tools show it, with the index behind it; of at most 12 bytes.
-    ///   - isPinned: False lets the kernel place them, for threads that mostly wait.
-    ///   - givesWay: Whether threads that work on records come first where there are too few processors for all.
-    ///   - body: Must come to an end.
-    /// - Throws: A thread can't be made; `body` ran nowhere.
+    ///   - count: The number of threads, at least 1.
+    ///   - name: The thread name that tools show, of at most 12 bytes. The index is appended to it.
+    ///   - isPinned: Whether to pin the threads. Pass false for threads that mostly wait.
+    ///   - givesWay: Whether the threads have a lower priority than threads that process records.
+    ///   - body: The closure to run, which must return eventually.
+    /// - Throws: An error if a thread cannot be created, in which case `body` has not run on any thread.
     package init(
         count: Int,
         name: String,
@@ -42,7 +49,8 @@ package struct PinnedThreads: ~Copyable {
         let allowed = isPinned ? Processors.allowed() : []
         let processors = (Processors.quota() ?? .max) < allowed.count ? [] : allowed
         if !processors.isEmpty { _ = Self.unpinsOthers }
-        // Closed while threads are being made, so that none runs unless all do: they may wait for each other.
+        // The gate stays closed while the threads are created, so that none runs unless all do. They may wait for each
+        // other.
         let gate = StartGate()
         self.threads = try gate.open { () throws(EnvironmentError) in
             var threads: [pthread_t] = []
@@ -62,7 +70,7 @@ package struct PinnedThreads: ~Copyable {
 
     deinit {
         for thread in self.threads {
-            // A thread may be the last to know of itself: nobody waits for it then.
+            // A thread may release the last reference to itself, and it cannot join itself.
             if pthread_equal(thread, pthread_self()) != 0 {
                 pthread_detach(thread)
             } else {
@@ -71,7 +79,7 @@ package struct PinnedThreads: ~Copyable {
         }
     }
 
-    /// Waits until all closures have ended.
+    /// Waits until all the closures have returned.
     package consuming func join() {}
 
     fileprivate static func start(_ start: ThreadStart) throws(EnvironmentError) -> pthread_t {
@@ -99,14 +107,18 @@ package struct PinnedThreads: ~Copyable {
     }
 }
 
-/// Threads that nobody waits for, for calls into other systems that can't be cancelled.
+/// Threads that are never joined, for calls into other systems that cannot be cancelled.
 package enum DetachedThread {
     private static let runningCount = Atomic<Int>(0)
 
-    /// Whether some are still at work: such a process must end without destroying what they use.
+    /// Whether any detached thread is still running.
+    ///
+    /// If so, the process must exit without destroying what the threads use.
     package static var areAtWork: Bool { self.runningCount.load(ordering: .relaxed) > 0 }
 
-    /// Starts one; `name` has at most 12 bytes.
+    /// Starts a detached thread.
+    ///
+    /// `name` may have at most 12 bytes.
     package static func start(
         name: String,
         body: @escaping @Sendable () -> Void
@@ -125,7 +137,7 @@ package enum DetachedThread {
     }
 }
 
-/// What a new thread is told.
+/// The parameters of a new thread.
 private final class ThreadStart: Sendable {
     let name: String
     private let processor: Int32?
@@ -133,7 +145,8 @@ private final class ThreadStart: Sendable {
     private let gate: StartGate
     private let body: @Sendable () -> Void
 
-    /// A thread that gives way gets about a quarter of a processor that another wants as a whole.
+    /// The nice value of a low-priority thread, which then gets about a quarter of a processor that it shares with a
+    /// busy thread.
     private static let givingWayNice: Int32 = 5
 
     init(
@@ -152,18 +165,18 @@ private final class ThreadStart: Sendable {
 
     func run() {
         unsafe weir_name_current_thread(self.name)
-        // A thread begins where the one that made it may run.
+        // A thread inherits the processor affinity of the thread that created it.
         if let processor = self.processor { weir_pin_current_thread(processor) } else { weir_unpin_current_thread() }
         if self.givesWay { weir_yield_to_other_threads(Self.givingWayNice) }
         if self.gate.waitUntilDecided() { self.body() }
     }
 }
 
-/// Holds threads back until it is known whether all of them could be made.
+/// A gate that blocks new threads until it is known whether all of them could be created.
 private final class StartGate: Sendable {
     private let isOpen = Mutex(false)
 
-    /// Runs `start`, and lets threads pass once it succeeded.
+    /// Runs `start`, and opens the gate if it succeeds.
     func open<Result>(_ start: () throws(EnvironmentError) -> Result) throws(EnvironmentError) -> Result {
         try self.isOpen.withLock { isOpen throws(EnvironmentError) in
             let result = try start()

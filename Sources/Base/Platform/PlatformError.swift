@@ -3,12 +3,12 @@ package import Environment
 private import Glibc
 
 extension EnvironmentError {
-    /// The error of the last system call of this thread.
+    /// Returns the error of this thread's last system call.
     package static func last(_ attempt: String) -> EnvironmentError {
         .system(attempt, code: errno)
     }
 
-    /// The error with a number of the operating system.
+    /// Returns the error for an operating system error number.
     package static func system(_ attempt: String, code: Int32) -> EnvironmentError {
         let reason: Reason =
             switch code {

@@ -2,15 +2,15 @@ package import Environment
 private import Glibc
 internal import PathCalls
 
-/// The file systems of this machine, for what is nobody else's business: what is created only this user may read.
+/// The file systems of this machine, accessed so that only the current user can read new files and directories.
 ///
-/// A directory that exists keeps its rights; ``claim(_:)`` changes them.
+/// An existing directory keeps its permissions unless ``claim(_:)`` changes them.
 package struct PrivateDisk: Disk {
-    /// Whose a directory was, and is.
+    /// The result of making a directory private.
     package enum Claim: Hashable, Sendable {
         case wasPrivate
         case becamePrivate
-        /// Others have rights on it that can't be taken from them.
+        /// Other users have permissions on the directory that cannot be revoked.
         case isShared(reason: String)
     }
 
@@ -54,7 +54,7 @@ package struct PrivateDisk: Disk {
     }
 
     private static func restrict(_ path: String, to mode: mode_t) throws(EnvironmentError) {
-        // A file system that knows no rights has nobody to keep out.
+        // A file system that does not support permissions cannot restrict access.
         guard PathCalls.change(path, to: mode) == 0 || [EPERM, ENOTSUP, ENOSYS].contains(errno) else {
             throw .last("take the rights of others on '\(path)'")
         }
@@ -62,7 +62,7 @@ package struct PrivateDisk: Disk {
 
     // MARK: Claiming
 
-    /// Makes a directory where there is none, and takes the rights that others have on it, and on all in it.
+    /// Creates a directory if necessary, and revokes other users' permissions on it and on its contents.
     package static func claim(_ path: String) throws(EnvironmentError) -> Claim {
         try Self().createDirectory(path)
         guard Self.isShared(path) else { return .wasPrivate }
@@ -79,12 +79,14 @@ package struct PrivateDisk: Disk {
         return PathCalls.status(path, &status) == 0 && status.st_mode & (S_IRWXG | S_IRWXO) != 0
     }
 
-    /// What can't be changed is still behind a directory that nobody else enters.
+    /// Restricts the contents of a directory.
+    ///
+    /// Errors are ignored, because other users cannot enter the directory itself.
     private static func restrictTree(_ path: String) {
         for name in (try? LocalDisk().list(path)) ?? [] {
             let entry = "\(path)/\(name)"
             var status = stat()
-            // What a link leads to belongs to whoever made that.
+            // The target of a symbolic link may belong to another owner.
             guard PathCalls.status(entry, &status, followsLinks: false) == 0, status.st_mode & S_IFMT != S_IFLNK else {
                 continue
             }

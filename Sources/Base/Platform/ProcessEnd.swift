@@ -1,15 +1,17 @@
-/// How a process came to its end, as far as that decides anything.
+/// The cause of a process's termination, in as much detail as callers need.
 package enum ProcessEnd: Hashable, Sendable {
-    /// ``ChildProcess/end()`` ended it: nobody needed it any more.
+    /// ``ChildProcess/end()`` killed the process because it was no longer needed.
     case unneeded
-    /// The node that ran it for others was stopped: the work is better begun elsewhere.
+    /// The node that ran the process on behalf of another node was stopped, so the work should restart elsewhere.
     case stoppedWithNode
-    /// All else, as people read it: "was ended by signal 9 (Killed)", "couldn't be started: …".
+    /// Any other cause, as a human-readable phrase such as "was ended by signal 9 (Killed)" or "couldn't be started:
+    /// …".
     case other(String)
 
-    /// What stands behind the name of the process in messages.
+    /// The phrase that follows the name of the process in messages.
     ///
-    /// Nodes tell each other this text, older ones too: those of the first two cases never change.
+    /// Nodes send this string to each other, including to older versions, so the strings of the first two cases must
+    /// never change.
     package var text: String {
         switch self {
         case .unneeded: "was ended, as nobody needed it any more"
@@ -18,7 +20,7 @@ package enum ProcessEnd: Hashable, Sendable {
         }
     }
 
-    /// Reads what another node tells of a process that it ran.
+    /// Parses the cause that another node reports for a process that it ran.
     package init(text: String) {
         self = [Self.unneeded, .stoppedWithNode].first { $0.text == text } ?? .other(text)
     }

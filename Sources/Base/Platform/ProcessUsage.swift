@@ -1,23 +1,24 @@
 private import Glibc
 internal import PathCalls
 
-/// What this process has used so far.
+/// The resources that this process has used so far.
 package struct ProcessUsage: Hashable, Sendable {
-    /// Memory of the process now, files mapped into it included.
+    /// The current resident memory, including mapped files.
     package let residentBytes: Int64
 
-    /// The most that ``residentBytes`` ever was.
+    /// The peak of ``residentBytes``.
     package let residentBytesPeak: Int64
 
-    /// Memory now that no file backs: heap, stacks, tables.
+    /// The current memory that is not backed by a file, such as the heap, stacks and tables.
     package let anonymousBytes: Int64
 
-    /// Processor time of all threads, in the process and in the kernel for it; that of children that have ended too.
+    /// The user and system CPU time of all threads, including that of child processes that have ended.
     package let processorTime: Duration
 
-    /// Memory now that no file backs, asked in the cheapest way; 0 where the kernel doesn't tell.
+    /// Returns the current anonymous memory by the cheapest method, or 0 if the kernel does not report it.
     ///
-    /// The kernel's line has seven numbers of pages: the second counts all that is resident, the third what files back.
+    /// `/proc/self/statm` has seven page counts. The second is all resident pages, and the third is the file-backed
+    /// pages.
     package static func anonymousBytesNow() -> Int64 {
         let pages = (TextFile.read("/proc/self/statm") ?? "").utf8.split(separator: UInt8(ascii: " "))
             .compactMap { Int64(String(decoding: $0, as: UTF8.self)) }
@@ -25,7 +26,9 @@ package struct ProcessUsage: Hashable, Sendable {
         return max(0, pages[1] - pages[2]) * Int64(sysconf(Int32(_SC_PAGESIZE)))
     }
 
-    /// The figures of this moment; those of memory are 0 where the kernel doesn't tell.
+    /// Returns the current usage.
+    ///
+    /// The memory values are 0 if the kernel does not report them.
     package static func current() -> ProcessUsage {
         let status = TextFile.read("/proc/self/status") ?? ""
         var own = rusage()
@@ -39,7 +42,7 @@ package struct ProcessUsage: Hashable, Sendable {
         let resident = TextFile.kibibytes("VmRSS", in: status) ?? 0
         return ProcessUsage(
             residentBytes: resident,
-            // The kernel notes a peak only when memory shrinks.
+            // The kernel records a peak only when memory shrinks.
             residentBytesPeak: max(resident, TextFile.kibibytes("VmHWM", in: status) ?? 0),
             anonymousBytes: TextFile.kibibytes("RssAnon", in: status) ?? 0,
             processorTime: time
@@ -47,12 +50,12 @@ package struct ProcessUsage: Hashable, Sendable {
     }
 }
 
-/// Small files of the kernel, line by line.
+/// A reader of the small text files that the kernel provides.
 enum TextFile {
-    /// Longer than any of these files is.
+    /// An upper bound on the size of these files.
     private static let bytesLimit = 64 * 1_024
 
-    /// The text of a file; nil where it can't be read.
+    /// Returns the contents of a file, or nil if it cannot be read.
     static func read(_ path: String) -> String? {
         let descriptor = PathCalls.open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return nil }
@@ -77,7 +80,7 @@ enum TextFile {
         return nil
     }
 
-    /// The first number in a line, which only blanks precede.
+    /// Returns the number at the start of a line, after any whitespace.
     private static func number(_ line: Substring.UTF8View) -> Int64? {
         let digits = line.drop { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
             .prefix { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }

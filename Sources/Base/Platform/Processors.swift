@@ -2,10 +2,11 @@ internal import CPlatform
 
 /// The processors of the machine.
 package enum Processors {
-    /// No machine with more is known to the kernel.
+    /// The largest number of processors that the kernel supports.
     private static let limit = 8_192
 
-    /// Those that this process may use, by number; empty where the kernel doesn't say.
+    /// Returns the numbers of the processors that this process may use, or an empty array if the kernel does not report
+    /// them.
     package static func allowed() -> [Int32] {
         let room = UnsafeMutableBufferPointer<Int32>.allocate(capacity: self.limit)
         defer { unsafe room.deallocate() }
@@ -14,22 +15,24 @@ package enum Processors {
         return unsafe Array(room[0..<Int(count)])
     }
 
-    /// How many this process can keep busy, at least one: those that it may use, or fewer where a control group (a container, a
-    /// systemd unit) gives it less time.
+    /// The number of processors that this process can keep busy, at least 1.
+    ///
+    /// This is the number that it may use, or fewer if a control group (a container or a systemd unit) sets a lower CPU
+    /// quota.
     package static var count: Int { max(1, min(self.allowed().count, self.quota() ?? .max)) }
 
-    /// So many processors' time the control groups of this process leave it; nil where they don't limit it.
+    /// Returns the CPU quota of this process's control groups as a number of processors, or nil if there is no quota.
     static func quota() -> Int? {
         self.quota(membership: TextFile.read("/proc/self/cgroup") ?? "", read: TextFile.read)
     }
 
-    /// That of the tightest group, rounded up.
+    /// Returns the lowest CPU quota of the groups, rounded up.
     ///
-    /// `membership` is the text of `/proc/self/cgroup`.
+    /// `membership` is the contents of `/proc/self/cgroup`.
     static func quota(membership: String, read: (String) -> String?) -> Int? {
         ControlGroup.all(of: "cpu", membership: membership)
             .compactMap { group in
-                // Microseconds of each period; "max" and -1 mean that there is no limit.
+                // The quota and the period are in microseconds. "max" and -1 mean that there is no limit.
                 let text =
                     group.isVersion2
                     ? read("\(group.directory)/cpu.max")

@@ -1,6 +1,6 @@
 private import Glibc
 
-/// Waits for a TCP socket without sleeping.
+/// Busy polling of a TCP socket.
 package enum SocketPolling {
     /// Reads what arrives before the monotonic time `end`; other threads may use the processor meanwhile.
     ///

@@ -2,18 +2,20 @@ internal import CPlatform
 package import Environment
 internal import Glibc
 
-/// A connected stream socket, of which one thread reads while another one writes; both wait.
+/// A connected stream socket with blocking calls.
+///
+/// One thread may read while another writes.
 package final class StreamSocket: Sendable {
     package let descriptor: CInt
 
-    /// The other end, as people read it.
+    /// A human-readable name for the other end.
     package let peer: String
 
-    /// Takes over a socket that somebody else has connected, and closes it with its own end.
+    /// Takes ownership of a connected socket, which is closed when this object is released.
     package init(adopting descriptor: CInt, peer: String) {
         self.descriptor = descriptor
         self.peer = peer
-        // Calls wait for it.
+        // Switch the socket to blocking mode.
         _ = fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) & ~O_NONBLOCK)
     }
 
@@ -36,7 +38,7 @@ package final class StreamSocket: Sendable {
         }
     }
 
-    /// Writes all parts, in their order.
+    /// Writes all the parts in order.
     package func write(_ parts: [UnsafeRawBufferPointer]) throws(EnvironmentError) {
         var vectors = unsafe parts.map { part in
             unsafe iovec(iov_base: UnsafeMutableRawPointer(mutating: part.baseAddress), iov_len: part.count)
@@ -67,24 +69,29 @@ package final class StreamSocket: Sendable {
         }
     }
 
-    /// As many as the kernel takes at a time.
+    /// The maximum number of parts that the kernel accepts in one call.
     private static let partsLimit = 1_024
 
-    /// How many bytes a second the network takes of a TCP connection; nil where that isn't known, or whoever sends is slower.
+    /// Returns the rate, in bytes per second, at which the network carries a TCP connection's data.
     ///
-    /// `descriptor`: Of its socket, which must be open.
+    /// Returns nil if the rate is unknown or the sender is slower than the network. `descriptor` must be an open
+    /// socket.
     package static func networkRate(of descriptor: CInt) -> Int64? {
         let rate = weir_network_rate(descriptor)
         return rate > 0 ? rate : nil
     }
 
-    /// Lets reading fail when nothing comes for so long; nil: it waits for ever.
+    /// Sets the timeout for reads.
+    ///
+    /// With nil, reads wait indefinitely.
     package func waitsForInput(_ milliseconds: Int64?) {
         let limit = milliseconds ?? 0
         var time = timeval(tv_sec: Int(limit / 1_000), tv_usec: Int(limit % 1_000) * 1_000)
         unsafe setsockopt(self.descriptor, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
     }
 
-    /// Ends the connection for both threads, at once; any thread may say so, and more than once.
+    /// Shuts down the connection immediately for both threads.
+    ///
+    /// Any thread may call this, and more than once.
     package func close() { shutdown(self.descriptor, Int32(SHUT_RDWR)) }
 }

@@ -10,7 +10,7 @@ package struct SystemMonotonicClock: MonotonicClock {
         return .seconds(time.tv_sec) + .nanoseconds(time.tv_nsec)
     }
 
-    /// The same, for those who ask thousands of times a second.
+    /// The current time in milliseconds, for callers that read it thousands of times per second.
     package var milliseconds: Int64 { self.nanoseconds / 1_000_000 }
 
     package var nanoseconds: Int64 {
@@ -19,7 +19,7 @@ package struct SystemMonotonicClock: MonotonicClock {
     }
 }
 
-/// Processor time that the current thread has used, in the program and in the kernel for it.
+/// A clock that measures the user and system CPU time of the current thread.
 package struct ThreadProcessorClock: MonotonicClock {
     package init() {}
 

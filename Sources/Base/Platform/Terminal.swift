@@ -1,11 +1,11 @@
 internal import CPlatform
 private import Glibc
 
-/// What is at the other end of standard output or standard error.
+/// The properties of the device to which standard output or standard error is connected.
 package struct Terminal: Hashable, Sendable {
     package let isTerminal: Bool
 
-    /// Columns; 80 where the terminal doesn't say or isn't one.
+    /// The width in columns, or 80 if it is unknown or the output is not a terminal.
     package let columnCount: Int
 
     package static func standardOutput() -> Terminal { Terminal(descriptor: STDOUT_FILENO) }
@@ -19,9 +19,9 @@ package struct Terminal: Hashable, Sendable {
     }
 }
 
-/// Writing to a pipe whose reader has gone away, or beyond the size that files may have.
+/// The handling of writes to a closed pipe and of writes beyond the file size limit.
 package enum FailedWrites {
-    /// Makes such a write an error (EPIPE, EFBIG) instead of the end of the process, which could clean nothing up.
+    /// Makes such writes fail with EPIPE or EFBIG instead of killing the process, which could then not clean up.
     package static func reportAsErrors() {
         signal(SIGPIPE, SIG_IGN)
         signal(SIGXFSZ, SIG_IGN)

@@ -2,14 +2,14 @@ internal import CPlatform
 package import Environment
 private import Glibc
 
-/// The two signals by which people and machines ask a process to end.
+/// A signal that asks a process to terminate.
 package enum TerminationSignal: Hashable, Sendable {
     /// SIGINT: Ctrl-C.
     case interrupt
     /// SIGTERM.
     case terminate
 
-    /// What a shell reports for a process that ended by it.
+    /// The exit code that a shell reports for a process that this signal killed.
     package var exitCode: Int32 {
         switch self {
         case .interrupt: 130
@@ -18,16 +18,16 @@ package enum TerminationSignal: Hashable, Sendable {
     }
 }
 
-/// Catches Ctrl-C and SIGTERM and tells a closure about each, on a thread of its own.
+/// A handler for Ctrl-C and SIGTERM that calls a closure for each signal on a dedicated thread.
 ///
-/// At most one watch exists at a time; when it goes away the signals get their old meaning back.
+/// At most one instance may exist at a time. Releasing it restores the previous signal handlers.
 package final class TerminationWatch: Sendable {
     private let thread: pthread_t
 
-    /// Starts catching.
+    /// Starts handling the signals.
     ///
-    /// - Parameter onSignal: Is called on the watch's thread, for one signal after the other.
-    /// - Throws: The pipe or the thread can't be made.
+    /// - Parameter onSignal: The closure to call on the dedicated thread, for one signal at a time.
+    /// - Throws: An error if the pipe or the thread cannot be created.
     package init(onSignal: @escaping @Sendable (TerminationSignal) -> Void) throws(EnvironmentError) {
         let descriptor = weir_watch_signals()
         guard descriptor >= 0 else { throw .last("watch for signals") }
@@ -55,7 +55,7 @@ package final class TerminationWatch: Sendable {
 
     deinit {
         weir_unwatch_signals()
-        // A closure that lets go of the watch runs on the very thread that would be waited for.
+        // If the closure releases the last reference, this runs on the signal thread, which cannot join itself.
         if pthread_equal(self.thread, pthread_self()) != 0 {
             pthread_detach(self.thread)
         } else {
@@ -64,7 +64,7 @@ package final class TerminationWatch: Sendable {
     }
 }
 
-/// Reads the numbers of signals from a pipe until that is closed.
+/// A loop that reads signal numbers from a pipe until the pipe is closed.
 private final class SignalLoop: Sendable {
     private let descriptor: Int32
     private let onSignal: @Sendable (TerminationSignal) -> Void
@@ -76,7 +76,7 @@ private final class SignalLoop: Sendable {
 
     func run() {
         unsafe weir_name_current_thread("weir-signals")
-        // A mask is inherited from the parent process: one that blocks signals would make this one deaf to Ctrl-C.
+        // The signal mask is inherited from the parent process, and could block Ctrl-C.
         weir_accept_signals()
         var number: UInt8 = 0
         while true {

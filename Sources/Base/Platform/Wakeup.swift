@@ -1,10 +1,11 @@
 internal import Glibc
 
-/// Wakes one waiting thread, whether it already waits or is about to.
+/// An event that wakes one thread, whether the thread is already waiting or is about to wait.
 ///
-/// A signal that comes while nobody waits is kept: the next ``wait()`` returns at once. Several signals are one.
+/// A signal that arrives while no thread waits is kept, and the next ``wait()`` returns immediately. Several signals
+/// are coalesced into one.
 ///
-/// Isolation: any thread may signal; one thread waits.
+/// Isolation: any thread may signal, and one thread waits.
 @safe
 package final class Wakeup: Sendable {
     // SAFETY: both are initialised before the object is shared, used through pthread calls only, and destroyed last.
@@ -39,11 +40,11 @@ package final class Wakeup: Sendable {
         unsafe pthread_mutex_lock(self.mutex)
         unsafe self.isSignalled.pointee = true
         unsafe pthread_mutex_unlock(self.mutex)
-        // Whoever wakes up would otherwise find the mutex taken, and wait again.
+        // Signal after unlocking, or the woken thread would immediately block on the mutex.
         unsafe pthread_cond_signal(self.condition)
     }
 
-    /// Returns once it has been signalled since the last return.
+    /// Waits for a signal, unless one has arrived since the last wait returned.
     package func wait() {
         unsafe pthread_mutex_lock(self.mutex)
         while unsafe !self.isSignalled.pointee { unsafe pthread_cond_wait(self.condition, self.mutex) }
@@ -51,7 +52,7 @@ package final class Wakeup: Sendable {
         unsafe pthread_mutex_unlock(self.mutex)
     }
 
-    /// Returns once it has been signalled since the last return, or when so much time has passed.
+    /// Waits for a signal or until the timeout expires, unless a signal has arrived since the last wait returned.
     package func wait(milliseconds: Int64) {
         var deadline = timespec()
         unsafe clock_gettime(CLOCK_MONOTONIC, &deadline)

@@ -2,13 +2,14 @@ package import Environment
 private import Glibc
 internal import PathCalls
 
-/// Small files that only this user may read, each of them always there as a whole or not at all.
+/// Small files that are written atomically and that only the current user can read.
 package enum WholeFile {
-    /// Puts a file in place of whatever has its name, and makes that durable.
+    /// Replaces a file atomically and durably.
     ///
-    /// One process at a time may write a file: see ``DirectoryLock``. What a crash leaves, `PATH.new`, the next call removes.
+    /// Only one process at a time may write a file; see ``DirectoryLock``. A crash may leave `PATH.new`, which the next
+    /// call removes.
     ///
-    /// - Throws: The file that was there before is as it was, unless its directory couldn't be made durable.
+    /// If this throws, the previous file is unchanged, unless the failure was in syncing the directory.
     package static func write(_ bytes: [UInt8], to path: String) throws(EnvironmentError) {
         let temporary = "\(path).new"
         guard PathCalls.unlink(temporary) == 0 || errno == ENOENT else { throw .last("remove '\(temporary)'") }
@@ -18,7 +19,7 @@ package enum WholeFile {
         try LocalDisk().synchronizeDirectory(directory.isEmpty ? "/" : directory)
     }
 
-    /// Reads a file of at most `byteLimit` bytes; nil where there is none.
+    /// Reads a file of at most `byteLimit` bytes, or returns nil if it does not exist.
     package static func read(_ path: String, byteLimit: Int) throws(EnvironmentError) -> [UInt8]? {
         let file: any DiskFile
         do {
@@ -65,15 +66,17 @@ package enum WholeFile {
     }
 }
 
-/// Lets files belong to whoever has their directory, so that a command of root's doesn't lock a service out.
+/// The transfer of a file to the owner of its directory, so that a command run as root does not lock a service out.
 enum FileOwner {
-    /// Does nothing where this process isn't root's.
+    /// Changes the owner of a file to that of its directory.
+    ///
+    /// Does nothing unless the process runs as root.
     static func give(_ descriptor: Int32, toOwnerOfDirectoryOf path: String) {
         guard geteuid() == 0 else { return }
         let directory = path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
         var status = stat()
         guard PathCalls.status(directory, &status) == 0 else { return }
-        // Where that fails the file is root's, as it would have been.
+        // If this fails, the file still belongs to root.
         _ = fchown(descriptor, status.st_uid, status.st_gid)
     }
 }

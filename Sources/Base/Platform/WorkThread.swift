@@ -1,16 +1,17 @@
 package import Environment
 private import Synchronization
 
-/// A thread that carries out what is posted to it, one after the other: for work that waits for disks or other machines.
+/// A thread that runs posted closures in order, for work that blocks on disks or other machines.
 ///
-/// Isolation: any thread posts. ``close()`` isn't on the thread itself; the end of its life may be, and then nobody waits.
+/// Isolation: any thread may post. Do not call ``close()`` on the thread itself. The last reference may be released
+/// there, in which case the thread is not joined.
 package final class WorkThread: Sendable {
     private struct State {
         var waiting: [@Sendable () -> Void] = []
         var isClosed = false
     }
 
-    /// What the thread keeps alive, so that the owner can go.
+    /// The state that the thread retains, which is separate so that the owner can be released.
     private final class Queue: Sendable {
         let state = Mutex(State())
         let wakeup = Wakeup()
@@ -29,7 +30,10 @@ package final class WorkThread: Sendable {
     private let queue = Queue()
     private let threads: Mutex<PinnedThreads?>
 
-    /// `name`: As tools show it, of at most 12 bytes; `givesWay`: whether threads that work on records come first.
+    /// Starts the thread.
+    ///
+    /// `name` is the thread name that tools show, of at most 12 bytes. If `givesWay` is true, the thread has a lower
+    /// priority than threads that process records.
     package init(name: String, givesWay: Bool = false) throws(EnvironmentError) {
         let queue = self.queue
         self.threads = Mutex(
@@ -37,22 +41,26 @@ package final class WorkThread: Sendable {
         )
     }
 
-    /// Behind ``close()`` nothing comes of it.
+    /// Queues a closure.
+    ///
+    /// Does nothing after ``close()``.
     package func post(_ work: @escaping @Sendable () -> Void) {
         self.queue.state.withLock { if !$0.isClosed { $0.waiting.append(work) } }
         self.queue.wakeup.signal()
     }
 
-    /// Waits until everything that was posted is carried out; before ``close()``.
+    /// Waits until all posted work has run.
+    ///
+    /// Do not call this after ``close()``.
     package func drain() {
         let end = Wakeup()
         self.post { end.signal() }
         end.wait()
     }
 
-    /// Waits for the end of what is under way; nothing else that was posted is carried out.
+    /// Waits for the running closure to return, and discards the queued ones.
     package func close() {
-        // Let go behind the lock: work may be the last to know of others.
+        // Release the closures outside the lock, because they may hold the last references to other objects.
         _ = self.queue.state.withLock { state in
             defer { state = State(isClosed: true) }
             return state.waiting

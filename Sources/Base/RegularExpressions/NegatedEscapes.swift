@@ -1,12 +1,13 @@
-/// Writes `\S`, `\W` and `\D` as `[^\s]`, `[^\w]` and `[^\d]`, which mean the same.
+/// A rewriter that replaces `\S`, `\W` and `\D` with the equivalent `[^\s]`, `[^\w]` and `[^\d]`.
 ///
-/// PCRE2 10.42's JIT doesn't match scalars beyond ASCII with the former where text may be ill-formed
-/// (`PCRE2_MATCH_INVALID_UTF`); its interpreter does, and so do both with the latter. Inside of a class all is well.
+/// With `PCRE2_MATCH_INVALID_UTF`, the JIT of PCRE2 10.42 fails to match non-ASCII scalars with the short forms. The
+/// interpreter matches them, and both handle the long forms correctly. Escapes inside a character class are not
+/// affected.
 struct NegatedEscapes {
     private var rest: ArraySlice<UInt8>
     private var written: [UInt8] = []
 
-    /// What to compile instead of a pattern that PCRE2 accepts; nil if there is nothing to change.
+    /// Returns the rewritten form of a valid pattern, or nil if nothing needs to change.
     static func rewritten(_ pattern: [UInt8]) -> [UInt8]? {
         var rewriting = NegatedEscapes(rest: pattern[...])
         while !rewriting.rest.isEmpty { rewriting.copyItem() }
@@ -25,13 +26,15 @@ struct NegatedEscapes {
         case UInt8(ascii: "S"): self.replace(by: "[^\\s]")
         case UInt8(ascii: "W"): self.replace(by: "[^\\w]")
         case UInt8(ascii: "D"): self.replace(by: "[^\\d]")
-        // The character behind `\c` is part of it, a backslash too.
+        // The character after `\c` is part of the escape, even if it is a backslash.
         case UInt8(ascii: "c"): self.copy(3)
         default: self.copy(2)
         }
     }
 
-    /// A class up to its end; `]` is a member where it comes first.
+    /// Copies a character class.
+    ///
+    /// A `]` in first position is a member of the class.
     private mutating func copyClass() {
         self.copy(1)
         if self.rest.first == UInt8(ascii: "^") { self.copy(1) }
@@ -43,7 +46,7 @@ struct NegatedEscapes {
         self.copy(1)
     }
 
-    /// `[:alpha:]`, which has an end of its own.
+    /// Copies a named class such as `[:alpha:]`, whose bracket does not close the enclosing class.
     private mutating func copyNamedClass() -> Bool {
         guard self.rest.starts(with: "[:".utf8) else { return false }
         let name = self.rest.dropFirst(2).prefix { $0 != UInt8(ascii: ":") && $0 != UInt8(ascii: "]") }
@@ -52,7 +55,8 @@ struct NegatedEscapes {
         return true
     }
 
-    /// Copies what begins here with `opening`, up to `closing` or the end.
+    /// If the remaining pattern starts with `opening`, copies it up to and including `closing`, or to the end, and
+    /// returns true.
     private mutating func copy(through closing: String, from opening: String) -> Bool {
         guard self.rest.starts(with: opening.utf8) else { return false }
         self.copy(opening.utf8.count)

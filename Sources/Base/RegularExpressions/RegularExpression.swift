@@ -1,17 +1,17 @@
 internal import CPcre2
 
-/// A compiled pattern: immutable, shared by any number of threads, each with a ``RegularExpressionMatcher`` of its own.
+/// An immutable compiled pattern that any number of threads can share, each with its own ``RegularExpressionMatcher``.
 ///
-/// Patterns are PCRE2's in UTF mode over bytes that need not be UTF-8: a match never contains an ill-formed byte.
-/// `\s`, `\d` and `\w` are ASCII.
+/// Patterns use PCRE2 syntax in UTF mode. The subject need not be valid UTF-8, but a match never contains an ill-formed
+/// byte. `\s`, `\d` and `\w` match only ASCII.
 @safe
 package final class RegularExpression: Sendable {
-    /// Number of parenthesised groups, not counting the whole match.
+    /// The number of capture groups, excluding the whole match.
     package let groupCount: Int
 
-    /// Whether matches are only looked for where a text or a line of it begins, as those of `.*` are.
+    /// Whether PCRE2 tries matches only at the start of the subject or of a line, as it does for `.*`.
     ///
-    /// PCRE2 leaves out those that begin behind a byte that isn't UTF-8.
+    /// It then misses matches that start after an ill-formed byte.
     let skipsFragments: Bool
 
     // SAFETY: PCRE2 never writes to compiled code after compiling it, and only `deinit` frees it.
@@ -19,7 +19,7 @@ package final class RegularExpression: Sendable {
 
     /// Compiles a pattern.
     ///
-    /// - Throws: What is wrong with the pattern, and at which byte.
+    /// - Throws: An error with the problem in the pattern and its byte offset.
     package init(pattern: [UInt8]) throws(RegularExpressionError) {
         let accepted = unsafe try Self.compiled(pattern)
         var compiled = unsafe accepted
@@ -27,7 +27,7 @@ package final class RegularExpression: Sendable {
             unsafe pcre2_code_free_8(accepted)
             unsafe compiled = better
         }
-        // Where there is no JIT for this machine the interpreter does the same, slower.
+        // If the JIT does not support this machine, the slower interpreter is used.
         _ = unsafe pcre2_jit_compile_8(compiled, PCRE2_JIT_COMPLETE)
         var groups: UInt32 = 0
         _ = unsafe pcre2_pattern_info_8(compiled, UInt32(PCRE2_INFO_CAPTURECOUNT), &groups)
@@ -43,7 +43,7 @@ package final class RegularExpression: Sendable {
         unsafe pcre2_code_free_8(self.code)
     }
 
-    /// What `PCRE2_INFO_FIRSTCODETYPE` says of a pattern that begins with `.*`.
+    /// The value of `PCRE2_INFO_FIRSTCODETYPE` for a pattern that starts with `.*`.
     private static let lineStart: UInt32 = 2
 
     func withCode<Result: ~Copyable>(_ body: (OpaquePointer) -> Result) -> Result {
@@ -72,11 +72,11 @@ package final class RegularExpression: Sendable {
     }
 }
 
-/// A pattern that isn't one.
+/// An error in a regular expression pattern.
 package struct RegularExpressionError: Error, Hashable, Sendable {
-    /// PCRE2's words.
+    /// The error message from PCRE2.
     package let message: String
-    /// The byte of the pattern at which compiling stopped.
+    /// The byte offset in the pattern at which compilation stopped.
     package let offset: Int
 
     package init(message: String, offset: Int) {

@@ -1,8 +1,8 @@
 internal import CPcre2
 
-/// What one user needs for matching: offsets of the last match, the JIT's stack, and the limits.
+/// The per-thread state for matching: the offsets of the last match, the JIT stack and the limits.
 ///
-/// Not shared between threads.
+/// Do not share it between threads.
 @safe
 package struct RegularExpressionMatcher: ~Copyable {
     package enum Outcome: Hashable, Sendable {
@@ -12,12 +12,16 @@ package struct RegularExpressionMatcher: ~Copyable {
         case tooMuchWork
     }
 
-    /// Backtracking steps of one match; the interpreter and the JIT count them differently, both within a second.
+    /// The maximum number of backtracking steps per match.
+    ///
+    /// The interpreter and the JIT count steps differently, but both reach the limit within a second.
     package static let matchLimit: UInt32 = 1_000_000
     package static let heapLimitKibibytes: UInt32 = 64_000
     private static let jitStackBytesInitial = 32 << 10
     private static let jitStackBytesMaximum = 1 << 20
-    /// Groups beyond these are matched but not reported.
+    /// The number of groups that are reported.
+    ///
+    /// Further groups are matched but not reported.
     package static let reportedGroupLimit = 128
 
     private let match: OpaquePointer
@@ -46,19 +50,21 @@ package struct RegularExpressionMatcher: ~Copyable {
         unsafe pcre2_jit_stack_free_8(self.stack)
     }
 
-    /// Finds the first match that begins at `offset` or later; what lies before still counts for `^` and `\b`.
+    /// Finds the first match that starts at or after `offset`.
+    ///
+    /// The preceding text still affects `^` and `\b`.
     package mutating func findNext(
         _ expression: RegularExpression,
         in text: UnsafeBufferPointer<UInt8>,
         from offset: Int
     ) -> Outcome {
         var status = unsafe self.run(expression, text, from: offset, options: 0)
-        // The JIT's stack grows with the text; the interpreter has other memory.
+        // The JIT's stack use grows with the subject, whereas the interpreter does not use that stack.
         if status == PCRE2_ERROR_JIT_STACKLIMIT {
             status = unsafe self.run(expression, text, from: offset, options: PCRE2_NO_JIT)
         }
         if status == PCRE2_ERROR_NOMATCH, expression.skipsFragments, unsafe !Self.isWellFormed(text) {
-            // The interpreter begins anew behind each byte that isn't UTF-8.
+            // The interpreter restarts matching after each ill-formed byte.
             status = unsafe self.run(expression, text, from: offset, options: PCRE2_NO_JIT | PCRE2_ANCHORED)
         }
         if status >= 0 {
@@ -84,7 +90,9 @@ package struct RegularExpressionMatcher: ~Copyable {
         unsafe (try? UTF8Span(validating: Span(_unsafeElements: text))) != nil
     }
 
-    /// The bytes of a group of the last match, 0 being the whole of it; nil when the group took no part.
+    /// Returns the byte range of a group in the last match, or nil if the group did not participate.
+    ///
+    /// Group 0 is the whole match.
     package func group(_ index: Int) -> Range<Int>? {
         guard index >= 0, index < self.reportedCount else { return nil }
         let offsets = unsafe pcre2_get_ovector_pointer_8(self.match)

@@ -1,11 +1,13 @@
 package import Environment
 
-/// What a node has of traces: it records its own spans, and keeps those of its worker processes beside them.
+/// The tracing state of a node, which records its own spans and stores them with those of its worker processes.
 package struct NodeTraces: Sendable {
     package let recorder: SpanRecorder
     package let store: TraceStore
 
-    /// `export` gets every span that has ended; it returns at once.
+    /// Creates the state.
+    ///
+    /// `export` is called for every span that ends, and must not block.
     package init(entropy: any Entropy, export: @escaping @Sendable (RecordedSpan) -> Void = { _ in }) {
         let store = TraceStore(export: export)
         self.store = store

@@ -1,11 +1,13 @@
 internal import CoreTypes
 internal import Tracing
 
-/// The spans of another process that aren't over: whoever watches the process ends them when it is lost.
+/// The unfinished spans of another process, which its supervisor ends if the process is lost.
 package struct OpenSpans: Sendable {
     private var spans: [UInt64: RecordedSpan] = [:]
 
-    /// What has more stays open.
+    /// The maximum number of spans to track.
+    ///
+    /// Further spans stay open if the process is lost.
     private static let limit = 4_096
 
     package init() {}
@@ -18,7 +20,7 @@ package struct OpenSpans: Sendable {
         }
     }
 
-    /// - Returns: All of them, ended now for that reason.
+    /// Ends all the spans now with the given failure, and returns them.
     package mutating func end(failure: String) -> [RecordedSpan] {
         defer { self.spans = [:] }
         let now = DefaultTracerClock.now.nanosecondsSinceEpoch

@@ -1,15 +1,17 @@
 package import CoreTypes
 package import WireFormat
 
-/// A piece of work as a trace shows it: what it was, where, and how long it took.
+/// A unit of work in a trace, with its name, location and duration.
 package struct RecordedSpan: Hashable, Sendable {
-    /// Numbered as in OTLP.
+    /// The kind of a span, numbered as in OTLP.
     package enum Kind: UInt8, Hashable, Sendable {
         case `internal` = 1
         case server, client, producer, consumer
     }
 
-    /// What is known of it besides, by names of OpenTelemetry's conventions or of its own below `weir.`.
+    /// The value of a span attribute.
+    ///
+    /// Attribute names follow OpenTelemetry's conventions or start with `weir.`.
     package enum Value: Hashable, Sendable {
         case number(Int64)
         case text(String)
@@ -17,24 +19,26 @@ package struct RecordedSpan: Hashable, Sendable {
 
     package let context: TraceContext
 
-    /// The span that it is a part of; 0: none.
+    /// The ID of the parent span, or 0 if there is none.
     package let parent: UInt64
     package let kind: Kind
 
-    /// The process that it ran in, as people call it.
+    /// The human-readable name of the process in which the span ran.
     package let place: String
     package var name: String
 
-    /// Nanoseconds since 1970, UTC; the end is nil while it isn't over.
+    /// The start time in nanoseconds since 1970 (UTC).
+    ///
+    /// `endedAt` uses the same unit, and is nil until the span ends.
     package let startedAt: UInt64
     package var endedAt: UInt64?
 
     package var attributes: [String: Value] = [:]
 
-    /// Why it failed; nil where it didn't.
+    /// The cause of the span's failure, or nil if it did not fail.
     package var failure: String?
 
-    /// Of longer texts only the beginning is kept.
+    /// The length in bytes above which strings are truncated.
     private static let textBytesLimit = 300
 
     package init(
@@ -53,7 +57,9 @@ package struct RecordedSpan: Hashable, Sendable {
         self.startedAt = startedAt
     }
 
-    /// What is cut within a character has a sign for that there; what is short stays as it is.
+    /// Truncates a string that exceeds the limit.
+    ///
+    /// A character that is cut in half becomes a replacement character.
     static func short(_ text: String) -> String {
         guard text.utf8.count > self.textBytesLimit else { return text }
         return String(decoding: text.utf8.prefix(self.textBytesLimit - 8), as: UTF8.self) + " …"

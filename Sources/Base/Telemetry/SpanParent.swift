@@ -1,6 +1,6 @@
 package import CoreTypes
 
-/// Where the spans of a piece of work belong: below a span that was begun here, or in another process.
+/// The parent of the spans of a unit of work, which is a span started in this process or in another.
 package struct SpanParent: Sendable {
     package let recorder: SpanRecorder
     package let context: TraceContext

@@ -3,7 +3,7 @@ package import Environment
 internal import Synchronization
 package import Tracing
 
-/// Records the spans of one process, and hands each on when it begins and again when it has ended.
+/// A tracer that records the spans of one process and reports each span when it starts and again when it ends.
 ///
 /// Isolation: any thread.
 package final class SpanRecorder: Tracer {
@@ -11,20 +11,22 @@ package final class SpanRecorder: Tracer {
     private let entropy: any Entropy
     fileprivate let take: @Sendable (RecordedSpan) -> Void
 
+    /// Creates a recorder.
+    ///
     /// - Parameters:
-    ///   - place: This process, as people call it.
-    ///   - entropy: Draws ids.
-    ///   - take: Gets every span twice, the second time with its end; returns at once.
+    ///   - place: The human-readable name of this process.
+    ///   - entropy: The source of trace and span IDs.
+    ///   - take: The closure to call when a span starts and again when it ends. It must not block.
     package init(place: String, entropy: any Entropy, take: @escaping @Sendable (RecordedSpan) -> Void) {
         self.place = Mutex(place)
         self.entropy = entropy
         self.take = take
     }
 
-    /// What this process is called from now on.
+    /// Sets the process name for the spans that start afterwards.
     package func settle(at place: String) { self.place.withLock { $0 = place } }
 
-    /// Begins a span below another, or a trace where there is none.
+    /// Starts a child span of `parent`, or a new trace if there is no parent.
     package func begin(
         _ name: String,
         under parent: TraceContext? = nil,
@@ -58,7 +60,8 @@ package final class SpanRecorder: Tracer {
         return OpenSpan(span, recorder: self)
     }
 
-    /// Records work that has just ended, and whose place in its trace was chosen when nobody knew yet whether it would count.
+    /// Records a span for work that has just ended, using a context that was assigned before it was known whether the
+    /// work would commit.
     package func record(
         _ name: String,
         as context: TraceContext,
@@ -81,7 +84,7 @@ package final class SpanRecorder: Tracer {
         self.take(span)
     }
 
-    /// Ids aren't 0.
+    /// Calls `next` until it returns an ID, because a random 0 is not a valid ID.
     private func draw<ID>(_ next: () -> ID?) -> ID {
         while true {
             if let id = next() { return id }
@@ -116,7 +119,7 @@ package final class SpanRecorder: Tracer {
         )
     }
 
-    /// Nothing is kept back here.
+    /// Does nothing, because the recorder does not buffer spans.
     package func forceFlush() {}
 
     package func extract<Carrier, Extract: Extractor>(
@@ -140,21 +143,21 @@ package final class SpanRecorder: Tracer {
     }
 }
 
-/// Where a span's place in its trace lies among what travels with a task.
+/// The key of the trace context in the instrumentation context that is propagated with a task.
 package enum TraceContextKey: InstrumentationContextKey {
     package typealias Value = TraceContext
 
     package static let header = "traceparent"
 }
 
-/// A span that isn't over.
+/// A span that has not ended yet.
 ///
-/// Isolation: any thread. What it is told behind its end is ignored.
+/// Isolation: any thread. Changes after the span has ended are ignored.
 package final class OpenSpan: Span {
     private let span: Mutex<RecordedSpan>
     private let recorder: SpanRecorder
 
-    /// Its place in the trace: what other processes are told.
+    /// The trace context to propagate to other processes.
     package let traceContext: TraceContext
 
     fileprivate init(_ span: RecordedSpan, recorder: SpanRecorder) {
@@ -164,7 +167,7 @@ package final class OpenSpan: Span {
         recorder.take(span)
     }
 
-    /// Begins a part of it.
+    /// Starts a child span.
     package func begin(_ name: String, _ attributes: [String: RecordedSpan.Value] = [:]) -> OpenSpan {
         self.recorder.begin(name, under: self.traceContext, attributes)
     }
@@ -174,7 +177,7 @@ package final class OpenSpan: Span {
         set { self.span.withLock { $0.attributes[name] = newValue } }
     }
 
-    /// Ends it, as a failure where there is a reason.
+    /// Ends the span, and marks it as failed if `failure` is not empty.
     package func end(failure: String? = nil) {
         if let failure, !failure.isEmpty { self.setStatus(SpanStatus(code: .error, message: failure)) }
         self.end(at: DefaultTracerClock.now)
@@ -209,13 +212,13 @@ package final class OpenSpan: Span {
 
     package func setStatus(_ status: SpanStatus) {
         self.span.withLock { span in
-            // One that says no more leaves the error that was recorded.
+            // A status without a message keeps the error that was already recorded.
             let text = status.message ?? span.failure ?? "failed"
             span.failure = status.code == .error ? RecordedSpan.short(text) : nil
         }
     }
 
-    /// Events become spans of no length: readers see them where they happened.
+    /// Records an event as a zero-length span, so that it appears at the time when it happened.
     package func addEvent(_ event: SpanEvent) {
         let moment = self.recorder.begin(
             event.name,
@@ -236,7 +239,7 @@ package final class OpenSpan: Span {
         self.setStatus(SpanStatus(code: .error, message: "\(error)"))
     }
 
-    /// Noted as an attribute: the trace that it leads to.
+    /// Records the linked trace as an attribute.
     package func addLink(_ link: SpanLink) {
         guard let other = link.context[TraceContextKey.self] else { return }
         self["weir.link"] = .text(other.traceparent)

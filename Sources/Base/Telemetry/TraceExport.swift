@@ -1,9 +1,10 @@
 internal import CoreTypes
 internal import FoundationEssentials
 
-/// Spans as a collector takes them: the JSON encoding of an `ExportTraceServiceRequest`.
+/// The JSON encoding of an `ExportTraceServiceRequest`, which sends spans to a collector.
 ///
-/// Source: OpenTelemetry Protocol 1.5, "OTLP/HTTP", and its protobuf definitions: ids are hexadecimal, 64-bit numbers are texts.
+/// Source: OpenTelemetry Protocol 1.5, "OTLP/HTTP", and its protobuf definitions. IDs are hexadecimal, and 64-bit
+/// numbers are strings.
 package struct TraceExport: Encodable {
     private struct Value: Encodable {
         var stringValue: String?
@@ -54,7 +55,7 @@ package struct TraceExport: Encodable {
             self.startTimeUnixNano = String(span.startedAt)
             self.endTimeUnixNano = String(span.endedAt ?? span.startedAt)
             self.attributes = span.attributes.sorted { $0.key < $1.key }.map { Attribute($0.key, $0.value) }
-            // 2 is an error.
+            // Status code 2 means an error.
             self.status = span.failure.map { Status(code: 2, message: $0) }
         }
     }
@@ -79,7 +80,9 @@ package struct TraceExport: Encodable {
 
     private let resourceSpans: [ResourceSpans]
 
-    /// `service` is what the collector is to call all of it.
+    /// Creates a request.
+    ///
+    /// `service` is the service name under which the collector shows the spans.
     package init(_ spans: [RecordedSpan], service: String) {
         let places = Dictionary(grouping: spans, by: \.place).sorted { $0.key < $1.key }
         self.resourceSpans = places.map { place, spans in

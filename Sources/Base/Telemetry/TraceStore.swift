@@ -2,9 +2,10 @@ package import CoreTypes
 internal import Synchronization
 package import WireFormat
 
-/// The newest traces of a node, for those who have no collector.
+/// An in-memory store of a node's most recent traces, for users who have no collector.
 ///
-/// Of each trace the first spans are kept, which say how it began, and the newest: a stream never stops to have some.
+/// A streaming job produces spans indefinitely, so each trace keeps only its first spans, which show how it started,
+/// and its newest.
 ///
 /// Isolation: any thread.
 package final class TraceStore: Sendable {
@@ -12,7 +13,7 @@ package final class TraceStore: Sendable {
         var first: [RecordedSpan] = []
         var newest: [RecordedSpan] = []
 
-        /// Takes the place of what is known of the span.
+        /// Adds a span, replacing any earlier record of the same span.
         mutating func add(_ span: RecordedSpan) {
             if let place = self.newest.lastIndex(where: { $0.context.span == span.context.span }) {
                 self.newest[place] = span
@@ -30,13 +31,15 @@ package final class TraceStore: Sendable {
     private struct State {
         var traces: [TraceContext.TraceID: Trace] = [:]
 
-        /// The one that was added to last comes last.
+        /// The trace IDs, from least to most recently updated.
         var order: [TraceContext.TraceID] = []
     }
 
     private let state = Mutex(State())
 
-    /// Gets every span that has ended; returns at once.
+    /// The closure to call for every span that ends.
+    ///
+    /// It must not block.
     private let export: @Sendable (RecordedSpan) -> Void
 
     package static let tracesLimit = 128
@@ -58,14 +61,14 @@ package final class TraceStore: Sendable {
         if span.endedAt != nil, span.context.isSampled { self.export(span) }
     }
 
-    /// In the order in which they were begun here.
+    /// Returns the spans of a trace in the order in which they were first added.
     package func spans(of id: TraceContext.TraceID) -> [RecordedSpan] {
         self.state.withLock { state in state.traces[id].map { $0.first + $0.newest } ?? [] }
     }
 }
 
 extension [RecordedSpan] {
-    /// As nodes send them to each other.
+    /// The encoding in which nodes send spans to each other.
     package var message: [UInt8] {
         var writer = MessageWriter()
         writer.write(self) { span, writer in span.write(to: &writer) }

@@ -1,4 +1,4 @@
-/// Appends numbers, lowest byte first, and bytes.
+/// A buffer to which little-endian integers and bytes are appended.
 package struct ByteWriter: Sendable {
     package private(set) var bytes: [UInt8] = []
 
@@ -10,13 +10,13 @@ package struct ByteWriter: Sendable {
 
     package mutating func append(_ bytes: some Collection<UInt8>) { self.bytes += bytes }
 
-    /// Appends bytes behind their count, as four bytes.
+    /// Appends bytes with a four-byte length prefix.
     package mutating func append(counted bytes: some Collection<UInt8>) {
         self.append(UInt32(bytes.count))
         self.bytes += bytes
     }
 
-    /// Zeros up to a multiple of `unit`.
+    /// Appends zeros up to a multiple of `unit` bytes.
     package mutating func pad(to unit: Int) {
         let surplus = self.bytes.count % unit
         if surplus > 0 { self.appendZeros(unit - surplus) }
@@ -29,10 +29,10 @@ package struct ByteWriter: Sendable {
     }
 }
 
-/// Reads what a ``ByteWriter`` wrote; nil where the bytes end before that.
+/// A reader for the output of a ``ByteWriter``, whose methods return nil if the input is too short.
 ///
-/// Logs and replicated state are read with it, in place: what can't be read there is the end of a log, or is refused as a
-/// whole. A message that can't be read has a reason that people see: ``MessageReader`` throws it.
+/// It reads logs and replicated state in place, where unreadable data either marks the end of a log or is rejected as a
+/// whole. For messages, use ``MessageReader``, which throws a human-readable error.
 package struct ByteReader: Sendable {
     private let bytes: ArraySlice<UInt8>
     private var offset: Int
@@ -63,13 +63,17 @@ package struct ByteReader: Sendable {
         return self.bytes[self.offset..<(self.offset + count)]
     }
 
-    /// Reads bytes behind their count; nil also where there are more than `limit`.
+    /// Reads length-prefixed bytes.
+    ///
+    /// Returns nil if the input is too short or the length exceeds `limit`.
     package mutating func readCounted(limit: Int) -> ArraySlice<UInt8>? {
         guard let count = self.read(UInt32.self), count <= limit else { return nil }
         return self.read(count: Int(count))
     }
 
-    /// Reads UTF-8 behind its count of bytes; nil also where it isn't any, or longer than `limit`.
+    /// Reads a length-prefixed string.
+    ///
+    /// Returns nil if it is truncated, is not UTF-8 or is longer than `limit` bytes.
     package mutating func readText(limit: Int) -> String? {
         self.readCounted(limit: limit).flatMap { String(validating: $0, as: UTF8.self) }
     }

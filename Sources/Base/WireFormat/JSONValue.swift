@@ -9,7 +9,7 @@ package indirect enum JSONValue: Hashable, Sendable {
     case string(String)
     case array([JSONValue])
     case object([Member])
-    /// JSON text from elsewhere, as it is.
+    /// JSON text that is already encoded and is written verbatim.
     case encoded(String)
 
     package struct Member: Hashable, Sendable {
@@ -31,18 +31,18 @@ package indirect enum JSONValue: Hashable, Sendable {
         self = .object(members.compactMap { name, value in value.map { Member(name, $0) } })
     }
 
-    /// Seconds, to the millisecond.
+    /// Returns a duration as a number of seconds, rounded to the millisecond.
     package static func seconds(_ duration: Duration) -> JSONValue {
         .number((duration / .milliseconds(1)).rounded() / 1_000)
     }
 
-    /// Null where there is no text.
+    /// Returns a string, or null if `text` is nil.
     package static func text(_ text: String?) -> JSONValue { text.map { .string($0) } ?? .null }
 
-    /// On one line.
+    /// The document as JSON text on one line.
     package var text: String { self.written(indentation: nil) }
 
-    /// Indented by two spaces a level, and without characters that a terminal would obey.
+    /// The document as JSON text indented by two spaces per level, with terminal control characters escaped.
     package var indentedText: String { self.written(indentation: 0) }
 
     private func written(indentation: Int?) -> String {
@@ -91,7 +91,9 @@ package indirect enum JSONValue: Hashable, Sendable {
         bytes += repeatElement(UInt8(ascii: " "), count: indentation)
     }
 
-    /// `escapesC1` also escapes the control characters above ASCII, which a terminal may interpret.
+    /// Appends a quoted string.
+    ///
+    /// If `escapesC1` is true, also escapes the control characters above ASCII, which a terminal may interpret.
     private static func quote(_ text: String, to bytes: inout [UInt8], escapesC1: Bool) {
         bytes.append(UInt8(ascii: "\""))
         for scalar in text.unicodeScalars {

@@ -1,10 +1,11 @@
-/// Writes the fields of a message one behind the other, numbers with their lowest byte first.
+/// A writer that appends the fields of a message in sequence, with numbers in little-endian order.
 package struct MessageWriter: Sendable {
     package private(set) var bytes: [UInt8] = []
 
     package init() {}
 
-    /// For what is written by the ten thousand: an array that grows from nothing is allocated again and again.
+    /// Creates a writer with reserved capacity, which avoids repeated reallocation for messages that are written very
+    /// often.
     package init(capacity: Int) { self.bytes.reserveCapacity(capacity) }
 
     package mutating func write<Number: FixedWidthInteger>(_ number: Number) {
@@ -15,7 +16,7 @@ package struct MessageWriter: Sendable {
 
     package mutating func write(_ number: Double) { self.write(number.bitPattern) }
 
-    /// Bytes behind their number.
+    /// Writes bytes with a length prefix.
     package mutating func write(_ bytes: [UInt8]) {
         self.write(UInt32(bytes.count))
         self.bytes += bytes
@@ -23,7 +24,7 @@ package struct MessageWriter: Sendable {
 
     package mutating func write(_ text: String) { self.write(Array(text.utf8)) }
 
-    /// Elements behind their number.
+    /// Writes the number of elements and then the elements.
     package mutating func write<Element>(_ elements: [Element], _ write: (Element, inout MessageWriter) -> Void) {
         self.write(UInt32(elements.count))
         for element in elements { write(element, &self) }
@@ -35,10 +36,10 @@ package struct MessageWriter: Sendable {
     }
 }
 
-/// Reads what a ``MessageWriter`` wrote; the bytes may come from anywhere.
+/// A reader for the output of a ``MessageWriter`` that is safe on untrusted input.
 ///
-/// Nothing is allocated for a number that the bytes don't bear out. ``ByteReader`` is the one for logs and replicated state,
-/// where no error is shown.
+/// It never allocates memory for a length that exceeds the remaining input. For logs and replicated state, where no
+/// error is shown, use ``ByteReader``.
 package struct MessageReader: Sendable {
     private let bytes: [UInt8]
     private var offset = 0
@@ -47,13 +48,13 @@ package struct MessageReader: Sendable {
         self.bytes = bytes
     }
 
-    /// How many bytes were read.
+    /// The number of bytes read so far.
     package var position: Int { self.offset }
 
-    /// Bytes that are left.
+    /// The number of bytes remaining.
     package var count: Int { self.bytes.count - self.offset }
 
-    /// Checks that everything was read.
+    /// Checks that the whole input has been read.
     package func end() throws(MessageError) {
         guard self.count == 0 else { throw .surplus(byteCount: self.count) }
     }
@@ -81,7 +82,7 @@ package struct MessageReader: Sendable {
         Double(bitPattern: try self.read())
     }
 
-    /// A number of 64 bits that isn't negative and at most `limit`.
+    /// Reads a 64-bit number that must be between 0 and `limit`.
     package mutating func readCount(limit: Int = .max) throws(MessageError) -> Int {
         let number = try self.read(Int64.self)
         guard number >= 0, number <= limit else { throw .invalid("a number", offset: self.offset - 8) }
@@ -103,7 +104,7 @@ package struct MessageReader: Sendable {
         return text
     }
 
-    /// Elements of at least one byte each, behind their number.
+    /// Reads a count and then that many elements, each of which must take at least one byte.
     package mutating func readArray<Element>(
         _ read: (inout MessageReader) throws(MessageError) -> Element
     ) throws(MessageError) -> [Element] {
@@ -121,11 +122,11 @@ package struct MessageReader: Sendable {
     }
 }
 
-/// Why bytes aren't a message.
+/// An error in decoding a message.
 package enum MessageError: Error, Hashable, Sendable, CustomStringConvertible {
     case truncated(offset: Int)
     case surplus(byteCount: Int)
-    /// Something that can't stand there.
+    /// A field has an invalid value.
     case invalid(String, offset: Int)
     case nestedTooDeeply
 

@@ -1,18 +1,18 @@
-/// Keyed rows in one run of bytes: what crosses an exchange, a spill file and, later, a socket.
+/// A contiguous buffer of keyed rows, which is the unit of data in exchanges, spill files and sockets.
 ///
 /// | offset | bytes | field of a row                                                               |
 /// | -----: | ----: | ---------------------------------------------------------------------------- |
 /// |      0 |    16 | the two words of the key, little-endian                                      |
-/// |     16 |     4 | length of the key's bytes that follow: 0 for a key that its words hold       |
+/// |     16 |     4 | length of the key bytes that follow, or 0 if the key fits in its two words   |
 /// |     20 |     4 | length of the payload                                                        |
 /// |     24 |     – | key bytes, padded to 8; then the payload, padded to 8                        |
 ///
-/// Rows follow each other without a gap and begin at multiples of 8.
+/// Rows are stored without gaps and start at multiples of 8 bytes.
 ///
-/// Isolation: one owner at a time. A batch is handed over with its reference, never shared.
+/// Isolation: one owner at a time. Passing the reference transfers ownership, and a batch is never shared.
 @safe
 public final class RecordBatch {
-    /// What the payloads are.
+    /// The type of the payloads in a batch.
     public enum Form: UInt8, Sendable {
         /// The 64-bit columns of an aggregation.
         case integers
@@ -24,8 +24,10 @@ public final class RecordBatch {
 
     public static let headerBytes = 24
 
-    /// What changes with every row: behind a pointer, since fields of a class are checked for overlapping accesses each
-    /// time, which costs more than a row does.
+    /// The fields that change with every row.
+    ///
+    /// They are accessed through a pointer because the exclusivity check on each access to a class field costs more
+    /// than appending a row.
     @safe
     @usableFromInline
     struct State {
@@ -56,14 +58,14 @@ public final class RecordBatch {
         unsafe self.state.deallocate()
     }
 
-    /// The rows begin here.
+    /// The address of the first row.
     @inlinable public var base: UnsafeMutableRawPointer { unsafe self.state.pointee.base }
     @inlinable public var capacity: Int { unsafe self.state.pointee.capacity }
-    /// Bytes of all rows.
+    /// The total size of the rows in bytes.
     @inlinable public var count: Int { unsafe self.state.pointee.count }
     @inlinable public var rowCount: Int { unsafe self.state.pointee.rowCount }
 
-    /// Bytes of a row with these lengths.
+    /// Returns the size in bytes of a row with the given key and payload lengths.
     @inlinable
     public static func rowBytes(keyBytes: Int, payloadBytes: Int) -> Int {
         Self.headerBytes + ((keyBytes + 7) & ~7) + ((payloadBytes + 7) & ~7)
@@ -74,9 +76,10 @@ public final class RecordBatch {
         self.count + rowBytes <= self.capacity
     }
 
-    /// Adds a row's header and key and returns where its payload belongs.
+    /// Appends a row's header and key, and returns the address at which to write its payload.
     ///
-    /// A row that is larger than an empty batch enlarges it; otherwise the caller asks ``hasRoom(_:)`` first.
+    /// The batch grows for a row that does not fit even when it is empty. Otherwise, the caller checks ``hasRoom(_:)``
+    /// first.
     @inlinable
     @inline(__always)
     public func append(
@@ -104,9 +107,9 @@ public final class RecordBatch {
         unsafe self.state.pointee.rowCount = 0
     }
 
-    /// Takes the first `byteCount` bytes at ``base``, which were put there from outside, as its rows.
+    /// Adopts the first `byteCount` bytes at ``base``, which the caller has written, as the rows of the batch.
     ///
-    /// - Throws: They aren't as many whole rows; the batch stays empty.
+    /// Throws if the bytes are not exactly `rowCount` complete rows, in which case the batch stays empty.
     public func accept(byteCount: Int, rowCount: Int) throws(RecordRowError) {
         precondition(self.count == 0 && (0...self.capacity).contains(byteCount), "bytes fill an empty batch")
         var offset = 0
@@ -131,7 +134,7 @@ public final class RecordBatch {
     }
 }
 
-/// A row of a ``RecordBatch``, in place.
+/// A view of one row in a ``RecordBatch``.
 @safe
 public struct RecordRow {
     public let base: UnsafeRawPointer
@@ -161,9 +164,9 @@ public struct RecordRow {
         unsafe self.base + RecordBatch.headerBytes + ((self.keyBytes + 7) & ~7)
     }
 
-    /// The row that `bytes`, which may come from anywhere, begin with.
+    /// Creates a view of the first row in untrusted bytes.
     ///
-    /// - Throws: It doesn't lie in them as a whole.
+    /// Throws if the bytes do not contain a complete, aligned row.
     @inlinable
     public init(checking bytes: UnsafeRawBufferPointer) throws(RecordRowError) {
         guard let start = bytes.baseAddress, bytes.count >= RecordBatch.headerBytes else {
@@ -174,22 +177,22 @@ public struct RecordRow {
         guard self.size <= bytes.count else { throw .truncatedRow(size: self.size, byteCount: bytes.count) }
     }
 
-    /// Bytes from this row to the next.
+    /// The size of the row in bytes, including padding.
     @inlinable
     public var size: Int {
         RecordBatch.rowBytes(keyBytes: self.keyBytes, payloadBytes: self.payloadBytes)
     }
 }
 
-/// Why bytes from outside aren't a row.
+/// An error in validating untrusted bytes as rows.
 public enum RecordRowError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// They end inside the header.
+    /// The bytes end inside a row header.
     case truncatedHeader(byteCount: Int)
-    /// The lengths in the header reach beyond them.
+    /// The lengths in a row header exceed the remaining bytes.
     case truncatedRow(size: Int, byteCount: Int)
-    /// They don't begin at a multiple of 8.
+    /// The bytes are not aligned to 8 bytes.
     case misaligned
-    /// There are more or fewer of them than whoever sent them says.
+    /// The number of rows differs from the number that the sender declared.
     case otherCount(expected: Int, found: Int)
 
     public var description: String {

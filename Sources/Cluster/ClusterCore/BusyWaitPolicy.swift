@@ -1,4 +1,4 @@
-/// Decides whether a node polls a connection for the next message instead of sleeping.
+/// The policy that decides whether a node polls a connection for the next message instead of sleeping.
 ///
 /// Waking a sleeping processor takes about as long as a whole call between two nodes of one machine or rack. Polling
 /// delays the node's other work and costs CPU time, so it continues only for as long as it succeeds.
@@ -6,10 +6,12 @@ package struct BusyWaitPolicy: Sendable {
     /// The longest time for which a connection is polled.
     package static let limitNanoseconds: Int64 = 150_000
 
-    /// Polling starts only after two messages have arrived within this time.
+    /// The maximum interval between two messages that starts polling.
     private static let gapNanoseconds: Int64 = 400_000
 
-    /// After each failure, twice as many messages pass without polling, up to this number.
+    /// The maximum number of messages that pass without polling after a failed poll.
+    ///
+    /// The pause doubles with each failure.
     private static let pauseLimit = 1_024
 
     /// The number of consecutive messages that are read without a pass of the event loop.
@@ -30,10 +32,14 @@ package struct BusyWaitPolicy: Sendable {
         return false
     }
 
-    /// Whether the next poll may read the message; otherwise the event loop does, and serves its other sockets too.
+    /// Whether the next poll may read the message.
+    ///
+    /// Otherwise the event loop reads it, and also serves its other sockets.
     package var mayConsume: Bool { self.consumedCount < Self.consumedLimit }
 
-    /// A poll that took too long has failed even if it found a message, because it lost its processor.
+    /// Records the result of a poll.
+    ///
+    /// A poll that took too long is treated as failed even if it found a message, because its thread was preempted.
     package mutating func finishPoll(hasMessage found: Bool, nanoseconds: Int64) {
         self.consumedCount = found && self.mayConsume ? self.consumedCount + 1 : 0
         let hasMessage = found && nanoseconds <= 2 * Self.limitNanoseconds

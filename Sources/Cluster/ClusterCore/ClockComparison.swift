@@ -1,14 +1,16 @@
 package import CoreTypes
 
-/// Tells when the time of day of another node is far from this one's.
+/// A detector of large differences between the wall clocks of other nodes and this node.
 ///
-/// Nothing in a cluster depends on those clocks but what programs and people read from them.
+/// The cluster does not depend on wall clocks. They affect only the times that programs and users see.
 package struct ClockComparison: Sendable {
     private struct Peer {
-        /// How far it is ahead in this period: a message that was long under way makes it seem less.
+        /// The largest amount by which the peer's clock was ahead in this period.
+        ///
+        /// A delayed message underestimates it.
         var lead = Int64.min
 
-        /// Periods in a row in which it was far off.
+        /// The number of consecutive periods in which the peer's clock was outside the tolerance.
         var wrongCount = 0
     }
 
@@ -18,21 +20,25 @@ package struct ClockComparison: Sendable {
     package static let periodMilliseconds: Int64 = 5_000
     private static let toleranceMilliseconds: Int64 = 5_000
 
-    /// One alone may have had nothing but messages that waited for a stopped process.
+    /// The number of periods before a clock is reported.
+    ///
+    /// One period is not enough, because all its messages may have been delayed by a suspended process.
     private static let periodCount = 2
 
     package init() {}
 
-    /// A message has come at the time `own` that was sent at `theirs`; both are milliseconds since 1970.
+    /// Records that a message sent at `theirs` arrived at `own`.
+    ///
+    /// Both are milliseconds since 1970.
     package mutating func note(_ theirs: UInt64, of node: ReplicaID, at own: Int64) {
-        // Older versions don't say it.
+        // Older versions do not send their time.
         guard theirs > 0, let theirs = Int64(exactly: theirs), own >= 0 else { return }
         self.peers[node, default: Peer()].lead = max(self.peers[node]?.lead ?? .min, theirs - own)
     }
 
-    /// `now`: Milliseconds of a clock that never goes back.
+    /// Returns the nodes whose clocks have been found wrong, with the amount by which each is ahead.
     ///
-    /// - Returns: The nodes whose clocks have turned out wrong, with how far they are ahead: each once, until it was right again.
+    /// A node is reported only once until its clock has been correct again. `now` is monotonic time in milliseconds.
     package mutating func tick(now: Int64) -> [(node: ReplicaID, lead: Int64)] {
         guard now >= self.periodEnd else { return [] }
         self.periodEnd = now + Self.periodMilliseconds

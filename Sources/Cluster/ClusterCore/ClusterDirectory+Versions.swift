@@ -1,14 +1,16 @@
 import CoreTypes
 
-/// What all members of a cluster read: nothing else is written.
+/// Tracking of the formats that all members of a cluster can read, which are the only ones that may be written.
 ///
-/// A release that knows nothing of versions passes over commands of later kinds. So these change nothing as long as a member
-/// may be of such a release: its replica and the others hold the same.
+/// A release that predates versioning skips commands of newer kinds. Such commands therefore have no effect while any
+/// member may run that release, so that all replicas stay identical.
 extension ClusterDirectory {
-    /// Who has left reads nothing any more; who is down may come back.
+    /// The nodes that have not left.
+    ///
+    /// Nodes that are down are included because they may return.
     private var members: some Sequence<Node> { self.nodes.values.lazy.filter { $0.status != .left } }
 
-    /// What all members read; only what every release reads where none is known.
+    /// The versions that all members can read, or those that every release can read if there are no members.
     package var commonVersions: ServiceVersions {
         var common: ServiceVersions?
         for member in self.members {
@@ -18,20 +20,23 @@ extension ClusterDirectory {
         return common ?? .unsaid
     }
 
-    /// The members that don't have a service, in the order of their numbers.
+    /// Returns the members that lack a service, ordered by node number.
     package func nodes(without service: String) -> [Node] {
         self.members.filter { $0.labels.versions[service] == 0 }.sorted { $0.id < $1.id }
     }
 
-    /// A service that has groups, and of which all members read more than a newcomer; nil where the newcomer reads everything.
+    /// Returns a service that has groups and whose common version is newer than a joining node can read, or nil if
+    /// there is none.
     ///
-    /// Nobody notes which forms are in the logs: what all read may be.
+    /// The versions in the logs are not recorded, so any version that all members can read may be present.
     package func service(beyond versions: ServiceVersions) -> String? {
         let common = self.commonVersions
         return Set(self.groups.values.map(\.service)).sorted().first { versions[$0] < common[$0] }
     }
 
-    /// `labels`: nil where the newcomer is taken in by a command that every release reads.
+    /// Returns the reason to reject a joining node, or nil if it may join.
+    ///
+    /// `labels` is nil if the node is admitted by a command that every release can read.
     func refusal(ofNewcomerWith labels: NodeLabels?) -> DirectoryOutcome? {
         if labels != nil, let node = self.members.filter({ !$0.labels.haveVersions }).min(by: { $0.id < $1.id }) {
             return .outdated(number: node.id.node)

@@ -1,31 +1,35 @@
 package import CoreTypes
 import WireFormat
 
-/// Who belongs to a cluster and which groups there are: what the voters have decided.
+/// The replicated record of a cluster's nodes and Raft groups, as committed by the voters.
 package struct ClusterDirectory: StateMachine {
     package struct Node: Hashable, Sendable {
         package enum Status: UInt8, Hashable, Sendable {
             case up
-            /// The voters took it for dead: what it still does counts for nothing.
+            /// The voters have declared the node dead, so anything that it still does has no effect.
             case down
-            /// It went in order, and doesn't come back in this life.
+            /// The node left gracefully, and this incarnation will not return.
             case left
-            /// It was asked to go: it gets nothing more to do, and decides nothing as soon as others can.
+            /// The node was asked to leave.
+            ///
+            /// It gets no new work, and stops voting as soon as other nodes can take over.
             case leaving
         }
 
         package var id: ReplicaID
 
-        /// Where other nodes reach it, HOST:PORT; and where people do.
+        /// The address for other nodes, as HOST:PORT.
+        ///
+        /// `httpAddress` is the address for clients.
         package var address: String
         package var httpAddress: String
         package var roles: NodeRoles
         package var status: Status
 
-        /// The log index since which it has this status: a fencing epoch for whatever is given to it.
+        /// The log index at which the node got its current status, which is the fencing epoch for work assigned to it.
         package var since: LogIndex
 
-        /// What it said of itself: what is special about it, and what it reads.
+        /// The labels that the node reported, including the versions that it can read.
         package var labels = NodeLabels()
 
         package init(
@@ -46,14 +50,16 @@ package struct ClusterDirectory: StateMachine {
     }
 
     package struct Group: Hashable, Sendable {
-        /// The replicas that begin with the group; who is a member later its own log says.
+        /// The initial replicas of the group.
+        ///
+        /// The group's own log records later membership changes.
         package var founders: [ReplicaID]
         package var createdAt: LogIndex
 
-        /// Nil for the usual ones.
+        /// The group's Raft timeouts, or nil for the defaults.
         package var times: GroupTimes?
 
-        /// Whose group it is: the name of a ``ServiceKind``.
+        /// The name of the ``ServiceKind`` that owns the group.
         package var service: String
     }
 
@@ -62,17 +68,17 @@ package struct ClusterDirectory: StateMachine {
     package static let groupsLimit = 64
     package static let foundersLimit = 31
 
-    /// By node number.
+    /// The nodes by node number.
     package private(set) var nodes: [UInt32: Node] = [:]
     package private(set) var groups: [String: Group] = [:]
 
-    /// Who asked to join, so that a second try gets the same number.
+    /// The node number assigned to each join request, so that a retry gets the same number.
     private var births: [IdempotencyKey: UInt32] = [:]
     private var lastNumber: UInt32 = 0
 
     package init() {}
 
-    /// Whether a node was a member and isn't any more; old ones are forgotten.
+    /// Returns whether a node is a former member, including one whose record has been dropped.
     package func hasLeft(_ number: UInt32) -> Bool {
         self.nodes[number].map { $0.status == .left } ?? (number <= self.lastNumber)
     }
@@ -112,7 +118,7 @@ package struct ClusterDirectory: StateMachine {
             return .done(number: id.node)
         case .judge(let id, let status):
             guard var node = self.nodes[id.node], node.id == id, node.status != .left else { return .refused }
-            // Whoever is to go isn't kept by who proposed something before that was known.
+            // A proposal made before the node was asked to leave must not cancel its departure.
             guard node.status != status, node.status != .leaving || status == .left else {
                 return .done(number: id.node)
             }
@@ -156,7 +162,7 @@ package struct ClusterDirectory: StateMachine {
         return .done(number: self.lastNumber)
     }
 
-    /// A query is the name of a group; the answer has a byte if there is one.
+    /// Returns one byte if the group that `query` names exists, and no bytes otherwise.
     package func answer(_ query: [UInt8]) -> [UInt8] {
         self.groups[String(decoding: query, as: UTF8.self)] == nil ? [] : [1]
     }
@@ -186,7 +192,9 @@ package struct ClusterDirectory: StateMachine {
         return writer.bytes
     }
 
-    /// Nothing where no node has any, as in versions that know none.
+    /// Appends the labels.
+    ///
+    /// For compatibility with older versions, writes nothing if there are no labels and no services to write.
     private func appendLabels(to writer: inout ByteWriter) {
         let labelled = self.sortedNodes.filter { !$0.labels.isEmpty }
         guard !labelled.isEmpty || !self.groupsWithServices.isEmpty else { return }
@@ -197,12 +205,14 @@ package struct ClusterDirectory: StateMachine {
         }
     }
 
-    /// Those whose service isn't told by their names.
+    /// The groups whose service cannot be derived from their names.
     private var groupsWithServices: [(name: String, group: Group)] {
         self.sortedGroups.filter { $0.group.service != NamelessService.ofGroup($0.name) }
     }
 
-    /// Nothing where there is no such group, as in versions that know none.
+    /// Appends the services of groups.
+    ///
+    /// For compatibility with older versions, writes nothing if all can be derived from the names.
     private func appendServices(to writer: inout ByteWriter) {
         let groups = self.groupsWithServices
         guard !groups.isEmpty else { return }

@@ -1,18 +1,23 @@
 package import CoreTypes
 package import WireFormat
 
-/// A change of the ``ClusterDirectory``.
+/// A change to the ``ClusterDirectory``.
 package enum DirectoryCommand: Hashable, Sendable {
-    /// A newcomer gets a number; `birth` is the same for all its tries.
+    /// Assigns a node number to a joining node.
     ///
-    /// `labels`: what it says of itself. Nodes that never said what they read can't read it: for them it is nil.
+    /// `birth` is the same for all of the node's attempts. `labels` must be nil if any member has not reported its
+    /// versions, because such members cannot read a command with labels.
     case admit(birth: IdempotencyKey, address: String, httpAddress: String, roles: NodeRoles, labels: NodeLabels? = nil)
-    /// A node is reached elsewhere from now on.
+    /// Changes the addresses of a node.
     case move(ReplicaID, address: String, httpAddress: String)
-    /// A node says what is special about it, and what it reads. Versions before the labels can't read it: a node without any never says so.
+    /// Sets the labels of a node, including the versions that it can read.
+    ///
+    /// Versions that predate labels cannot read this command, so a node without labels never proposes it.
     case label(ReplicaID, NodeLabels)
     case judge(ReplicaID, ClusterDirectory.Node.Status)
-    /// `service`: whose group it is, by the name of its ``ServiceKind``; `times`: nil for the usual ones.
+    /// Creates a group for the ``ServiceKind`` named `service`.
+    ///
+    /// `times` is nil for the default timeouts.
     case createGroup(name: String, service: String, founders: [ReplicaID], times: GroupTimes?)
 
     private enum Tag {
@@ -25,7 +30,7 @@ package enum DirectoryCommand: Hashable, Sendable {
         static let admitWithLabels: UInt8 = 7
     }
 
-    /// Of those that this version knows.
+    /// The newest command tag that this version knows.
     static let newestKind = Tag.admitWithLabels
 
     package var encoded: [UInt8] {
@@ -111,15 +116,19 @@ package enum DirectoryCommand: Hashable, Sendable {
     }
 }
 
-/// What came of a ``DirectoryCommand``.
+/// The result of a ``DirectoryCommand``.
 package enum DirectoryOutcome: Hashable, Sendable {
-    /// `number`: of the node that it was about, else 0.
+    /// The command succeeded.
+    ///
+    /// `number` is the affected node, or 0 if there is none.
     case done(number: UInt32)
-    /// There is no such node, or no room.
+    /// The node does not exist, or a limit has been reached.
     case refused
-    /// A command of another version.
+    /// The command was written by another version and cannot be read.
     case unreadable
-    /// Some node is of a version that couldn't read what would follow: this one, or the newcomer, which has number 0.
+    /// Node `number` runs a version that could not read the resulting entries.
+    ///
+    /// The number 0 denotes the joining node.
     case outdated(number: UInt32)
 
     package var encoded: [UInt8] {

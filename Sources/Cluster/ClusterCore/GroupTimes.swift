@@ -1,20 +1,22 @@
 import WireFormat
 
-/// How soon a group takes its leader for lost, where whoever made it has chosen that; in milliseconds.
+/// The election timeout and heartbeat interval that a group's creator chose, in milliseconds.
 package struct GroupTimes: Hashable, Sendable {
     package let electionTimeout: UInt32
     package let heartbeatInterval: UInt32
 
     package static let limit: UInt32 = 60_000
 
-    /// Nodes look at the clock every ten milliseconds.
+    /// The minimum election timeout.
+    ///
+    /// Nodes check their timers every ten milliseconds.
     private static let electionMinimum: UInt32 = 50
     private static let heartbeatMinimum: UInt32 = 10
 
-    /// Several heartbeats must fit into the shortest time after which somebody campaigns.
+    /// The minimum number of heartbeats that must fit into the election timeout.
     private static let heartbeatsMinimum: UInt32 = 2
 
-    /// Those of a group that has none of its own.
+    /// The default timeouts of a group.
     package static let usual = GroupTimes(checked: 150, 50)
 
     private init(checked electionTimeout: UInt32, _ heartbeatInterval: UInt32) {
@@ -22,7 +24,7 @@ package struct GroupTimes: Hashable, Sendable {
         self.heartbeatInterval = heartbeatInterval
     }
 
-    /// Nil for times with which no leader would last.
+    /// Creates the timeouts, or returns nil if no leader could remain stable with them.
     package init?(electionTimeout: UInt32, heartbeatInterval: UInt32) {
         guard heartbeatInterval >= Self.heartbeatMinimum,
             (Self.electionMinimum...Self.limit).contains(electionTimeout),
@@ -40,7 +42,9 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    /// Nil outside where there is nothing that could be read, inside where the group has the usual times.
+    /// Reads a group's timeouts.
+    ///
+    /// Returns nil if the input is invalid, and `.some(nil)` if the group uses the defaults.
     mutating func readTimes() -> GroupTimes?? {
         guard let election = self.read(UInt32.self), let heartbeat = self.read(UInt32.self) else { return nil }
         if election == 0, heartbeat == 0 { return .some(nil) }

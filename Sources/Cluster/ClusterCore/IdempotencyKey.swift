@@ -1,12 +1,12 @@
 package import WireFormat
 
-/// Names a request: whoever sends it chooses bytes that nobody else does.
+/// A unique identifier of a request, chosen by its sender.
 package struct IdempotencyKey: Hashable, Sendable {
     package static let bytesLimit = 64
 
     package let bytes: [UInt8]
 
-    /// Nil for nothing, and for more than ``bytesLimit``.
+    /// Creates a key, or returns nil if `bytes` is empty or longer than ``bytesLimit``.
     package init?(bytes: [UInt8]) {
         guard (1...Self.bytesLimit).contains(bytes.count) else { return nil }
         self.bytes = bytes

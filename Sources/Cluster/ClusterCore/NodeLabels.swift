@@ -1,13 +1,13 @@
-/// What is special about a node, such as where it stands or what it has: `gpu=yes,zone=a`.
+/// The labels that describe a node, such as its location or hardware: `gpu=yes,zone=a`.
 package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
-    /// What is wrong with a label, for whoever gave it.
+    /// An error that describes an invalid label to the user.
     package struct Problem: Error, Hashable, CustomStringConvertible {
         package let description: String
     }
 
     package static let countLimit = 16
 
-    /// Of a name, and of a value.
+    /// The maximum length of a name or a value, in bytes.
     package static let bytesLimit = 63
 
     static let textBytesLimit = Self.countLimit * (2 * Self.bytesLimit + 2)
@@ -18,7 +18,7 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
 
     private init(values: [String: String]) { self.values = values }
 
-    /// `texts`: Each is `NAME=VALUE`.
+    /// Parses labels of the form `NAME=VALUE`.
     package init(_ texts: [String]) throws(Problem) {
         try self.init(all: texts)
         guard self.values[Self.versionsName] == nil else {
@@ -47,7 +47,7 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
         self.values = values
     }
 
-    /// Reads what ``description`` gives.
+    /// Parses the format of ``description``.
     package init?(text: String) {
         do { try self.init(all: text.split(separator: ",").map { String($0) }) } catch { return nil }
     }
@@ -63,31 +63,33 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
 
     package var isEmpty: Bool { self.values.isEmpty }
 
-    /// `NAME=VALUE` of each, in the order of the names.
+    /// The labels as `NAME=VALUE` strings, sorted by name.
     package var texts: [String] { self.values.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" } }
 
     package var description: String { self.texts.joined(separator: ",") }
 
-    /// Whether all of some others are among these.
+    /// Returns whether these labels include all of `others`.
     package func contains(_ others: NodeLabels) -> Bool { others.values.allSatisfy { self.values[$0.key] == $0.value } }
 
     // MARK: Versions
 
-    /// Releases that know nothing of versions keep the label among the others, and drop it when they run on the node again.
+    /// The name of the label that holds a node's versions.
+    ///
+    /// Releases that predate versioning treat it as an ordinary label, and drop it when they run on the node again.
     private static let versionsName = "weir.reads"
 
-    /// What a node with these labels reads.
+    /// The versions that a node with these labels can read.
     package var versions: ServiceVersions {
         self.values[Self.versionsName].flatMap { ServiceVersions(text: $0) } ?? .unsaid
     }
 
-    /// Whether the node is of a version that says what it reads, and has said it.
+    /// Whether the node has reported the versions that it can read.
     var haveVersions: Bool { self.versions != .unsaid }
 
-    /// Those that somebody gave the node.
+    /// The labels that the user gave the node.
     package var given: NodeLabels { NodeLabels(values: self.values.filter { $0.key != Self.versionsName }) }
 
-    /// These, and what the node reads; nil where no label is left for that.
+    /// Returns these labels with the versions label added, or nil if that would exceed the limit on labels.
     package func saying(_ versions: ServiceVersions) -> NodeLabels? {
         let text = versions.text
         guard !text.isEmpty else { return self.given }

@@ -1,11 +1,11 @@
-/// What a node does for its cluster.
+/// The roles of a node in its cluster.
 package struct NodeRoles: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
 
-    /// It may be one of those that decide.
+    /// The node may become a Raft voter.
     package static let voter = NodeRoles(rawValue: 1)
 
-    /// It runs worker processes of jobs, and keeps copies of their state.
+    /// The node runs worker processes for jobs and stores copies of their state.
     package static let worker = NodeRoles(rawValue: 2)
 
     package static let all: NodeRoles = [.voter, .worker]

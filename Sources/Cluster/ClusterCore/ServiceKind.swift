@@ -1,23 +1,27 @@
-/// A service that nodes have for their cluster, such as jobs or maps: what a node must know of it before the service
-/// itself runs there.
+/// The description of a cluster service, such as jobs or maps, that a node needs before the service itself starts.
 package struct ServiceKind: Sendable {
-    /// Lower-case letters, digits and `-`.
+    /// The name of the service, which consists of lower-case letters, digits and `-`.
     ///
-    /// The name stands in the ``ClusterDirectory``, in the data directories of nodes and in their messages: it never changes.
+    /// It appears in the ``ClusterDirectory``, in data directories and in messages between nodes, so it must never
+    /// change.
     package let name: String
 
-    /// The newest form of commands that this program reads; its state machine reads all older ones too.
+    /// The newest command format that this program can read.
     ///
-    /// Others may not read it yet: whoever proposes one asks the node which form all members read.
+    /// Its state machine also reads all older formats.
+    ///
+    /// Other nodes may not support it yet, so a proposer must ask its node which version all members can read.
     package let version: Int
 
-    /// What the logs of the service's groups are applied to.
+    /// The state machine to which the logs of the service's groups are applied.
     package let machine: any StateMachine.Type
 
-    /// The group that the service has for itself; no user's group has such a name, as it begins with a dot.
+    /// The name of the service's internal group.
+    ///
+    /// It starts with a dot, which user group names cannot.
     package let ownGroup: String?
 
-    /// Whether all nodes work on the state that they have, and so want each change at once.
+    /// Whether all nodes work on their local copy of the state, and therefore need each change immediately.
     package let isFollowed: Bool
 
     package init(
@@ -45,9 +49,9 @@ package struct ServiceKind: Sendable {
     }
 }
 
-/// Groups whose entry in the directory names no service: their names say it.
+/// The services that are derived from a group's name instead of being stored in its directory entry.
 ///
-/// The groups of jobs and maps are written so to this day, for nodes of versions that know no other services.
+/// The groups of jobs and maps are still written this way, for compatibility with versions that have no other services.
 package enum NamelessService {
     package static let jobs = "jobs"
     package static let maps = "maps"

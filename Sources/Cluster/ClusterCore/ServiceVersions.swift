@@ -1,6 +1,8 @@
-/// The newest form of each service's commands that a node reads.
+/// The newest command format that a node can read for each service.
 package struct ServiceVersions: Hashable, Sendable {
-    /// Of a node that never said: every release reads the first commands of jobs and maps.
+    /// The versions assumed for a node that has reported none.
+    ///
+    /// Every release can read version 1 of jobs and maps.
     package static let unsaid = ServiceVersions(numbers: [NamelessService.jobs: 1, NamelessService.maps: 1])
 
     private static let numberLimit = 1_000_000
@@ -9,16 +11,16 @@ package struct ServiceVersions: Hashable, Sendable {
 
     private init(numbers: [String: Int]) { self.numbers = numbers }
 
-    /// Of a node that has these services.
+    /// Creates the versions of a node that has the given services.
     package init(of kinds: some Sequence<ServiceKind>) {
         self = .unsaid
         for kind in kinds { self.numbers[kind.name] = kind.version }
     }
 
-    /// 0 for a service that the node doesn't have.
+    /// The version of a service, or 0 if the node lacks the service.
     package subscript(service: String) -> Int { self.numbers[service] ?? 0 }
 
-    /// What both read.
+    /// Returns the versions that both nodes can read.
     package func common(with other: ServiceVersions) -> ServiceVersions {
         ServiceVersions(
             numbers: self.numbers.reduce(into: [:]) { common, entry in
@@ -32,15 +34,17 @@ package struct ServiceVersions: Hashable, Sendable {
 
     private static let separator: Character = "_"
 
-    /// What a node must say to be known to read so much, such as `data.1_jobs.2`; empty for ``unsaid``.
+    /// The string with which a node reports these versions, such as `data.1_jobs.2`.
     ///
-    /// It is the value of a label: ``NodeLabels/saying(_:)``.
+    /// It is empty for ``unsaid``.
+    ///
+    /// The string is stored as a label; see ``NodeLabels/saying(_:)``.
     var text: String {
         self.numbers.filter { $0.value > Self.unsaid[$0.key] }.sorted { $0.key < $1.key }
             .map { "\($0.key).\($0.value)" }.joined(separator: String(Self.separator))
     }
 
-    /// Nil for what no node says.
+    /// Parses the format of ``text``, or returns nil if the string is invalid.
     init?(text: String) {
         self = .unsaid
         for part in text.split(separator: Self.separator, omittingEmptySubsequences: false) {

@@ -1,36 +1,40 @@
 package import CoreTypes
 
-/// What a replicated log is applied to: a value that the same log makes the same everywhere.
+/// A deterministic state machine to which a replicated log is applied.
 ///
-/// No clock, no randomness and no order of a dictionary may reach it, its answers or its parts.
+/// Its state, replies and snapshot parts must not depend on clocks, randomness or dictionary order.
 package protocol StateMachine: Sendable {
     init()
 
-    /// Applies the command of an entry and returns what its proposer is told.
+    /// Applies the command of a log entry and returns the reply for its proposer.
     ///
-    /// - Throws: A later version wrote it. The replica stops, and isn't used any more: others have applied what this one can't.
+    /// Throws if a newer version wrote the command. The replica then stops for good, because other replicas have
+    /// applied a command that it cannot.
     mutating func apply(_ command: [UInt8], at index: LogIndex) throws(UnreadableCommand) -> [UInt8]
 
-    /// Answers from the state as it is.
+    /// Returns the reply to a query from the current state.
     func answer(_ query: [UInt8]) -> [UInt8]
 
-    /// A part of the state, by its number from 0; nil behind the last.
+    /// Returns a part of the snapshot, numbered from 0, or nil after the last part.
     ///
-    /// Parts are small enough that making one holds nobody up. They take a later form only with commands of one: until then
-    /// nodes that don't know it may have to read them.
+    /// Each part must be small enough that creating it does not delay other work. A part may use a newer format only
+    /// after a command of that format has been applied, because until then older nodes may have to read it.
     func part(_ number: Int) -> [UInt8]?
 
-    /// Takes a part of another one's state, in order; false where it isn't one.
+    /// Restores the next part of another replica's snapshot.
+    ///
+    /// Returns false if the part is invalid.
     mutating func restore(_ part: ArraySlice<UInt8>) -> Bool
 }
 
-/// A command that a later version of Weir wrote, and this one can't read.
+/// The error for a command that a newer version of Weir wrote and this version cannot read.
 package struct UnreadableCommand: Error, Hashable {
     package init() {}
 
-    /// Looks at the first byte of a command, which says of what kind or form it is: those of later versions have greater ones.
+    /// Throws if the first byte of a command, which identifies its kind or format, is greater than `newest`.
     ///
-    /// What else can't be read, all releases have passed over, and so must everybody who applies the same log.
+    /// All releases have skipped commands that are unreadable for other reasons, so every replica of the log must skip
+    /// them too.
     package static func check(_ command: [UInt8], newest: UInt8) throws(UnreadableCommand) {
         if let first = command.first, first > newest { throw UnreadableCommand() }
     }

@@ -1,34 +1,42 @@
 package import CoreTypes
 
-/// Decides who is down and who votes; asked now and then by whoever leads the metadata group.
+/// The policy that decides which nodes are down and which nodes vote.
 ///
-/// Gossip suspects, this proposes, the voters decide: nothing is true before it is in the ``ClusterDirectory``.
+/// The leader of the metadata group runs it periodically.
+///
+/// Gossip suspects a node, this type proposes a change, and the voters commit it. A change takes effect only once it is
+/// in the ``ClusterDirectory``.
 package struct ViewKeeper: Sendable {
     package struct Configuration: Hashable, Sendable {
-        /// Voters that a cluster has when there are enough nodes: an odd number.
+        /// The target number of voters if there are enough nodes.
+        ///
+        /// It must be odd.
         package var voterCount = 3
 
-        /// Milliseconds for which a voter is down before another node takes its place, and a program's node before it has left.
+        /// The time in milliseconds that a voter is down before it is replaced, and that a program's node is down
+        /// before it is marked as left.
         package var replacementDelay: Int64 = 60_000
 
-        /// Nodes that follow at most: a group has room for a few voters more.
+        /// The maximum number of learners, which leaves space in a group for a few more voters.
         package var learnersLimit = 24
 
         package init() {}
     }
 
-    /// What the leader sees.
+    /// The leader's view of the cluster.
     package struct View: Sendable {
         package var nodes: [ClusterDirectory.Node]
 
-        /// Whom gossip has given up; everybody else is taken to be alive.
+        /// The nodes that gossip considers unreachable.
+        ///
+        /// All other nodes are assumed to be alive.
         package var unreachable: Set<ReplicaID>
 
-        /// The metadata group, without the voters that are being left.
+        /// The voters of the metadata group, excluding those that are being removed.
         package var voters: [ReplicaID]
         package var learners: [ReplicaID]
 
-        /// Who looks: it is alive, whatever is known of the others.
+        /// The node that makes the decisions, which is known to be alive.
         package var leader: ReplicaID
 
         package init(
@@ -48,13 +56,13 @@ package struct ViewKeeper: Sendable {
 
     package enum Decision: Hashable, Sendable {
         case judge(ReplicaID, ClusterDirectory.Node.Status)
-        /// Both in ascending order.
+        /// A new membership, with both lists in ascending order.
         case changeMembership(voters: [ReplicaID], learners: [ReplicaID])
     }
 
     private let configuration: Configuration
 
-    /// When this leader first saw a voter down.
+    /// The time at which this leader first saw each node down.
     private var downSince: [ReplicaID: Int64] = [:]
 
     package init(configuration: Configuration = Configuration()) {
@@ -62,7 +70,9 @@ package struct ViewKeeper: Sendable {
         self.configuration = configuration
     }
 
-    /// `now` in milliseconds of a clock that never goes back.
+    /// Returns the changes to propose for a view.
+    ///
+    /// `now` is monotonic time in milliseconds.
     package mutating func look(at view: View, now: Int64) -> [Decision] {
         var decisions: [Decision] = []
         for node in view.nodes {
@@ -71,7 +81,7 @@ package struct ViewKeeper: Sendable {
             }
         }
         self.note(view, now)
-        // Nothing was given to a node without roles, and programs come and go.
+        // A node without roles has no assigned work, and the nodes of programs are short-lived.
         for node in view.nodes where node.status == .down && node.roles.isEmpty && self.isLongDown(node.id, now) {
             decisions.append(.judge(node.id, .left))
         }
@@ -85,20 +95,20 @@ package struct ViewKeeper: Sendable {
         return decisions
     }
 
-    /// What a node should be judged to be; nil where nothing can change any more.
+    /// Returns the status that a node should have, or nil if its status is final.
     private static func status(of node: ClusterDirectory.Node, in view: View) -> ClusterDirectory.Node.Status? {
         let isUnreachable = view.unreachable.contains(node.id)
         return switch node.status {
         case .up, .down: isUnreachable ? .down : .up
-        // It ends by itself when it decides nothing any more.
+        // A leaving node exits by itself once it is no longer a voter.
         case .leaving: isUnreachable && !view.voters.contains(node.id) ? .left : .leaving
         case .left: nil
         }
     }
 
-    /// The next membership on the way from one to another; nil where nothing is left to do.
+    /// Returns the next membership in the transition from `current` to `wanted`, or nil if they are equal.
     ///
-    /// Whoever is to vote comes in as a learner first, and votes when it has the log.
+    /// A new voter joins as a learner first, and votes once it has the log.
     package static func step(
         from current: (voters: [ReplicaID], learners: [ReplicaID]),
         to wanted: (voters: [ReplicaID], learners: [ReplicaID])
@@ -121,7 +131,7 @@ package struct ViewKeeper: Sendable {
         self.downSince[node].map { now - $0 >= self.configuration.replacementDelay } ?? false
     }
 
-    /// Who should have the log without a vote: those first that are up and have something to do.
+    /// Returns the nodes that should be learners, preferring those that are not down and have a role.
     private func followers(in view: View, _ voters: [ReplicaID]) -> [ReplicaID] {
         let nodes = view.nodes.filter { $0.status != .left && !voters.contains($0.id) }
         let isUseful = { (node: ClusterDirectory.Node) in node.status != .down && !node.roles.isEmpty }
@@ -129,10 +139,14 @@ package struct ViewKeeper: Sendable {
         return inOrder.prefix(self.configuration.learnersLimit).map(\.id).sorted()
     }
 
-    /// Who should vote: those who do, without whoever left, with others in place of the dead, and more up to an odd number.
+    /// Returns the nodes that should vote.
     ///
-    /// Nobody stops voting because others are down: fewer voters would bear fewer losses. Where some have gone for good and nobody
-    /// can take their places, an even number bears no more losses than one fewer, and needs more answers.
+    /// These are the current voters without those that left, with dead voters replaced, and with more added up to an
+    /// odd number.
+    ///
+    /// No voter is removed because others are down, since fewer voters would tolerate fewer failures. If voters have
+    /// left for good and cannot be replaced, an even count is reduced by one, which tolerates as many failures and
+    /// needs a smaller quorum.
     private func voters(in view: View, _ now: Int64) -> [ReplicaID] {
         let nodes = Dictionary(uniqueKeysWithValues: view.nodes.map { ($0.id, $0) })
         let present = view.voters.filter { nodes[$0]?.isStaying != false }
@@ -149,13 +163,13 @@ package struct ViewKeeper: Sendable {
         if wanted > voters.count { voters += candidates.prefix(wanted - voters.count) }
         if voters.count % 2 == 0, voters.count < view.voters.count {
             let isGone = { (voter: ReplicaID) in nodes[voter]?.status == .down || view.unreachable.contains(voter) }
-            // Of whoever leads it is certain that it is alive.
+            // Keep the leader, because it is known to be alive.
             let dispensable = voters.indices.filter { voters[$0] != view.leader }
             if let place = dispensable.first(where: { isGone(voters[$0]) }) ?? dispensable.last {
                 voters.remove(at: place)
             }
         }
-        // Those that are to decide must be able to: else everybody waits for the dead.
+        // A majority of the new voters must be alive, or the group would wait for dead nodes.
         let alive = voters.count { nodes[$0]?.status == .up && !view.unreachable.contains($0) }
         return alive > voters.count / 2 ? voters.sorted() : view.voters.sorted()
     }

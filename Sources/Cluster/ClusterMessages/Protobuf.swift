@@ -41,7 +41,7 @@ package enum ProtobufError: String, Error, CustomStringConvertible {
     package var description: String { "the message is malformed: \(self.rawValue)" }
 }
 
-/// Decodes fields from bytes.
+/// A decoder of Protocol Buffers fields.
 ///
 /// The generator refuses recursive messages and unknown fields are skipped, so the schema bounds the nesting depth.
 package struct ProtobufReader {
@@ -118,7 +118,7 @@ package struct ProtobufReader {
     }
 }
 
-/// Encodes fields as bytes.
+/// An encoder of Protocol Buffers fields.
 package struct ProtobufWriter {
     fileprivate var bytes: [UInt8] = []
 

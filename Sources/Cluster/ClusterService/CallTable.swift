@@ -1,27 +1,27 @@
 import CoreTypes
 
-/// What somebody wants of a replicated group.
+/// A request to a replicated group.
 package enum GroupRequest: Hashable, Sendable {
-    /// Is replicated, then applied.
+    /// A command that is replicated and then applied.
     case command([UInt8])
-    /// Is answered from everything that was committed before it came.
+    /// A query whose reply reflects everything that was committed before it arrived.
     case query([UInt8])
 }
 
-/// A request on its way to the leader of its group.
+/// A request that is being routed to the leader of its group.
 struct Call {
     enum Caller {
         case local(CheckedContinuation<Result<[UInt8], ClusterError>, Never>)
-        /// A thread that waits; called on the event loop.
+        /// A waiting thread, whose closure is called on the event loop.
         case thread(@Sendable (Result<[UInt8], ClusterError>) -> Void)
-        /// Another node, which has its own number for it.
+        /// Another node, with its own number for the call.
         case node(ReplicaID, number: UInt64)
     }
 
     enum Place: Equatable {
         /// No leader is known.
         case waiting
-        /// The replica of this node has it.
+        /// The call was passed to this node's replica.
         case here
         case sent(to: ReplicaID)
     }
@@ -32,22 +32,24 @@ struct Call {
     let deadline: Int64
     var place = Place.waiting
 
-    /// Who leads, as somebody said who doesn't.
+    /// The current leader, as reported by a node that is not the leader.
     var hint: ReplicaID?
 }
 
-/// The calls that aren't answered yet, by number, in the order in which they came.
+/// The pending calls, numbered in order of arrival.
 struct CallTable {
     private(set) var calls: [UInt64: Call] = [:]
     private var lastNumber: UInt64
 
-    /// No call is over before.
+    /// A lower bound on the deadlines of all calls.
     private var firstDeadline = Int64.max
 
-    /// Numbers of calls for which no leader is known.
+    /// The numbers of the calls for which no leader is known.
     var waiting: [UInt64] = []
 
-    /// `start` is drawn: what answers a call that this node sent before it was started again must fit none of now.
+    /// Creates a table.
+    ///
+    /// `start` must be random, so that a reply to a call from before a restart does not match a new call.
     init(start: UInt64) { self.lastNumber = start >> 2 }
 
     var count: Int { self.calls.count }
@@ -67,12 +69,14 @@ struct CallTable {
 
     mutating func hint(_ number: UInt64, _ leader: ReplicaID?) { self.calls[number]?.hint = leader }
 
-    /// In the order in which they came.
+    /// Returns the numbers of the matching calls in order of arrival.
     func numbers(where isWanted: (Call) -> Bool) -> [UInt64] {
         self.calls.filter { isWanted($0.value) }.keys.sorted()
     }
 
-    /// Those that nobody has answered in time: asked for often, so that it looks at all of them seldom.
+    /// Returns the calls that have timed out.
+    ///
+    /// This is called often, so it scans the table only if the earliest deadline has passed.
     mutating func overdue(at now: Int64) -> [UInt64] {
         guard self.firstDeadline <= now else { return [] }
         self.firstDeadline = .max
@@ -88,13 +92,13 @@ struct CallTable {
     }
 }
 
-/// What the replica of a group gets in one step: all that came since the last.
+/// The commands and queries that have arrived for a group's replica since its last step.
 struct CallBatch {
     var commands: [(number: UInt64, command: [UInt8])] = []
     var queries: [UInt64] = []
 }
 
-/// Somebody who wants to know when a group's state has changed.
+/// A caller that is waiting for a group's state to change.
 struct ChangeWaiter {
     let group: String
     let deadline: Int64

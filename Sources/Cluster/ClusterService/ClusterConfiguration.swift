@@ -5,64 +5,75 @@ package import GossipCore
 internal import Platform
 package import RaftCore
 
-/// How a node runs; fixed when it starts.
+/// The configuration of a node, which is fixed when the node starts.
 package struct ClusterConfiguration: Sendable {
-    /// Where identity, logs and snapshots lie.
+    /// The directory that stores the node's identity, logs and snapshots.
     package var directory: String
 
-    /// Where it listens for other nodes; port 0 takes a free one.
+    /// The address on which the node listens for other nodes.
+    ///
+    /// Port 0 selects a free port.
     package var listen = NodeAddress(host: "127.0.0.1", port: 0)
 
-    /// Whether it takes no connections at all: it stays the only node.
+    /// Whether the node accepts no connections and remains the only node.
     package var isAlone = false
 
-    /// Nodes of the cluster that a new node joins, through any of them; without one it founds a cluster.
+    /// The nodes through any of which a new node joins the cluster.
+    ///
+    /// If there are none, the node founds a new cluster.
     package var seeds: [NodeAddress] = []
 
-    /// Milliseconds for which a new node asks them to let it in.
+    /// The time in milliseconds for which a new node tries to join through the seeds.
     package var joiningTime: Int64 = 5_000
 
-    /// Whether it founds the cluster when none of them has let it in by then: for one of them alone.
+    /// Whether the node founds a cluster if no seed has admitted it within `joiningTime`.
+    ///
+    /// Set this on only one of the seeds.
     package var foundsUnlessAdmitted = false
 
-    /// What the cluster is called: by its founder, or as a new node expects it; nil for any.
+    /// The cluster name that a founding node assigns or a joining node expects, or nil for any name.
     package var clusterName: String?
 
-    /// Further addresses at which it takes connections of other nodes.
+    /// Additional addresses on which the node accepts connections from other nodes.
     package var moreAddresses: [NodeAddress] = []
 
-    /// What `weir cluster token` printed, for a cluster whose connections are secured.
+    /// The token that `weir cluster token` printed, for joining a cluster with secured connections.
     package var joinToken: JoinToken?
 
-    /// What this node does for the cluster; decided when it joins.
+    /// The roles of the node, which are fixed when it joins.
     package var roles: NodeRoles = .all
 
-    /// What is special about it: jobs can ask for such nodes.
+    /// The labels of the node, by which jobs can select it.
     package var labels = NodeLabels()
 
-    /// Worker processes that its share of the cluster's jobs has at the same time.
+    /// The maximum number of worker processes that the node runs concurrently for the cluster's jobs.
     package var slotCount = Self.slotStandardCount
 
-    /// More than a machine's processors, as most streams wait for input most of the time.
+    /// The default number of slots.
+    ///
+    /// It exceeds a typical machine's processor count, because most streaming jobs usually wait for input.
     package static let slotStandardCount = 16
     package var raft = RaftConfiguration()
     package var gossip = GossipConfiguration()
     package var view = ViewKeeper.Configuration()
 
-    /// Milliseconds after which a call is given up for which no leader was found, or that wasn't answered.
+    /// The timeout in milliseconds for a call to find a leader and receive a reply.
     package var callTimeout: Int64 = 5_000
 
-    /// Calls that wait at most; beyond, they are refused.
+    /// The maximum number of pending calls.
+    ///
+    /// Further calls are rejected.
     package var callsLimit = 16_384
 
-    /// By which certificates are judged.
+    /// The clock against which certificates are validated.
     package var clock: any WallClock = SystemWallClock()
 
     package init(directory: String) {
         self.directory = directory
     }
 
-    /// For a node that is and stays the only one: nobody reaches it, and it leads as soon as it has read its log.
+    /// Returns the configuration of a standalone node, which accepts no connections and becomes leader as soon as it
+    /// has read its log.
     package static func alone(in directory: String) -> ClusterConfiguration {
         var configuration = ClusterConfiguration(directory: directory)
         configuration.isAlone = true

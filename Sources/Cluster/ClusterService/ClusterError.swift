@@ -1,15 +1,23 @@
-/// Why a call to a replicated group has no result.
+/// An error from a call to a replicated group.
 package enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Nothing happened, as nobody leads the group that could be reached.
+    /// No leader of the group could be reached.
+    ///
+    /// The call had no effect.
     case unavailable(group: String)
-    /// It may have happened, or still happen: whoever would lead it was lost, or took too long.
+    /// The leader was lost or timed out.
+    ///
+    /// The call may have taken effect, or may still do so.
     case unknownOutcome
-    /// Nothing happened: more is under way than the limits allow.
+    /// Too many calls are in progress.
+    ///
+    /// The call had no effect.
     case overloaded
     case noSuchGroup(String)
-    /// Nothing happened: a name, a number or a size that isn't allowed.
+    /// A name, number or size is not allowed.
+    ///
+    /// The call had no effect.
     case refused(String)
-    /// The node can't begin, or go on.
+    /// The node cannot start or continue.
     case node(String)
 
     package var description: String {

@@ -9,7 +9,7 @@ import Synchronization
 
 /// Requests to replicated groups, from clients of this node and from other nodes.
 extension ClusterNode {
-    /// Has a request carried out by the leader of a group, wherever it is.
+    /// Sends a request to the leader of a group, wherever it is, and returns the reply.
     package func call(_ request: GroupRequest, group: String) async throws(ClusterError) -> [UInt8] {
         let result: Result<[UInt8], ClusterError> = await withCheckedContinuation { continuation in
             self.begin(request, group: group, caller: .local(continuation))
@@ -17,7 +17,9 @@ extension ClusterNode {
         return try result.get()
     }
 
-    /// As ``call(_:group:)``, for a thread that may wait; the node must not be shut down meanwhile.
+    /// Blocking variant of ``call(_:group:)``.
+    ///
+    /// The node must not be shut down during the call.
     package nonisolated func callAndWait(
         _ request: GroupRequest,
         group: String
@@ -27,7 +29,9 @@ extension ClusterNode {
         return try answer.take().get()
     }
 
-    /// As ``call(_:group:)``; `give` is called once, on the node's event loop.
+    /// Callback variant of ``call(_:group:)``.
+    ///
+    /// `give` is called once, on the node's event loop.
     package func call(
         _ request: GroupRequest,
         group: String,
@@ -47,7 +51,8 @@ extension ClusterNode {
         self.route(number)
     }
 
-    /// Gives a call to the replica here if that leads, sends it to who does, or lets it wait.
+    /// Passes a call to the local replica if it is the leader, forwards the call to the leader, or queues it until a
+    /// leader is known.
     private func route(_ number: UInt64) {
         guard let call = self.calls[number] else { return }
         let host = self.hosts[call.group]
@@ -61,7 +66,7 @@ extension ClusterNode {
             return
         }
         if case .node(let caller, _) = call.caller {
-            // Whoever asked goes on looking: calls don't wander from node to node.
+            // A call is forwarded only once, so the calling node continues the search for the leader.
             return self.finish(number, notLeader: host?.replica?.leader, to: caller)
         }
         let leader = call.hint ?? host?.replica?.leader ?? self.someMember(of: call.group)
@@ -94,7 +99,8 @@ extension ClusterNode {
         self.scheduleFlush()
     }
 
-    /// What comes before the event loop gets to it goes into one step, one write and one message a follower.
+    /// Schedules a flush, so that all calls that arrive before it runs share one step, one write and one message per
+    /// follower.
     private func scheduleFlush() {
         guard !self.isFlushScheduled else { return }
         self.isFlushScheduled = true
@@ -139,7 +145,7 @@ extension ClusterNode {
         }
     }
 
-    /// Nothing happened yet: the call goes on, at the next tick at the earliest.
+    /// Retries a call that has had no effect, at the next tick at the earliest.
     func tryAgain(_ number: UInt64, _ leader: ReplicaID?) {
         guard let call = self.calls[number] else { return }
         if case .node(let caller, _) = call.caller { return self.finish(number, notLeader: leader, to: caller) }
@@ -200,7 +206,9 @@ extension ClusterNode {
         }
     }
 
-    /// The connection is gone on which calls were sent: commands may have arrived, queries are asked again.
+    /// Handles the loss of the connection on which calls were sent.
+    ///
+    /// Commands that were sent have an unknown outcome, and queries are retried.
     func callsLost(to node: ReplicaID, wereSent: Bool) {
         self.abandon(self.calls.numbers { $0.place == .sent(to: node) }, wereSent: wereSent)
     }
@@ -210,7 +218,7 @@ extension ClusterNode {
         guard !self.unreachable.isEmpty else { return }
         let lost = self.calls.numbers { call in
             guard case .sent(let node) = call.place, self.unreachable.contains(node) else { return false }
-            // While a connection is being made, its outcome decides whether the call was sent at all.
+            // While a connection is being established, its outcome decides whether the call was sent at all.
             guard case .open? = self.links[node]?.state else { return false }
             return self.hosts[call.group]?.replica?.leader != node
         }
@@ -229,7 +237,7 @@ extension ClusterNode {
 
     // MARK: Time
 
-    /// Returns when the state of a group has changed here, or after a while.
+    /// Waits until the local state of a group changes or the timeout expires.
     package func waitForChange(of group: String, milliseconds: Int64) async {
         guard !self.isStopped else { return }
         await withCheckedContinuation { continuation in
@@ -268,7 +276,7 @@ extension ClusterNode {
     }
 }
 
-/// An answer on its way from the event loop to a thread that waits for it.
+/// A reply that the event loop passes to a waiting thread.
 final class WaitedAnswer: Sendable {
     private let result = Mutex<Result<[UInt8], ClusterError>?>(nil)
     private let wakeup = Wakeup()

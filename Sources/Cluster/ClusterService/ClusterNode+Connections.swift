@@ -11,9 +11,9 @@ import Platform
 import RaftCore
 import SecureChannels
 
-/// Sending to other nodes, and what comes from them.
+/// Sending messages to other nodes and receiving messages from them.
 extension ClusterNode {
-    /// Notes where a node is reached.
+    /// Records the address of a node.
     func learn(_ node: ReplicaID, _ address: String) {
         guard node != self.id, address.utf8.count <= ClusterDirectory.textBytesLimit,
             let address = NodeAddress(address)
@@ -23,7 +23,7 @@ extension ClusterNode {
         self.bulkLinks[node]?.address = address
     }
 
-    /// Tells gossip whom there is to ask, when there is somebody new.
+    /// Passes the known nodes to gossip if they have changed.
     func introduce() {
         let known = Set(self.addresses.keys)
         guard known != self.introduced else { return }
@@ -33,7 +33,10 @@ extension ClusterNode {
 
     // MARK: Sending
 
-    /// `isBulk`: Whether it is large, and so mustn't stand before what others wait for.
+    /// Queues a message for a node.
+    ///
+    /// Set `isBulk` for a large message, which then uses a separate connection so that it does not delay other
+    /// messages.
     func send(_ payload: Weir_Cluster_ClusterMessage.OneOf_Payload, to node: ReplicaID, isBulk: Bool = false) {
         guard !self.isStopped, let address = self.addresses[node] else { return }
         let links = isBulk ? self.bulkLinks : self.links
@@ -52,8 +55,10 @@ extension ClusterNode {
         for link in self.bulkLinks.values { link.flush() }
     }
 
-    /// Milliseconds without an answer to what was sent, after which a connection is given up: after an outage it would wait for
-    /// minutes before it sends again, and to a machine that is gone for a quarter of an hour.
+    /// The time in milliseconds after which a connection with unacknowledged data is closed.
+    ///
+    /// Otherwise TCP would wait minutes to retransmit after an outage, and a quarter of an hour to detect a machine
+    /// that is gone.
     private static let silenceMilliseconds = 5_000
 
     private func connect(_ link: PeerLink) {
@@ -81,7 +86,7 @@ extension ClusterNode {
                 self.assumeIsolated { node in
                     switch result {
                     case .success(let channel):
-                        if let buffer = try? Frame.encode(hello, channel.allocator) {  // a greeting is short
+                        if let buffer = try? Frame.encode(hello, channel.allocator) {  // Encoding cannot fail, because a hello message is short.
                             channel.write(buffer, promise: nil)
                         }
                         node.linkChanged(peer, isBulk: isBulk, .connected(channel))
@@ -121,7 +126,7 @@ extension ClusterNode {
             self.callsLost(to: peer, wereSent: false)
             for service in self.services { service.lostConnection(to: peer, wereSent: false) }
             self.questionsLost(to: peer)
-        // The next message makes a new connection, and whoever is gone refuses that.
+        // The next message opens a new connection, which is refused if the peer is gone.
         case .closed:
             self.callsLost(to: peer, wereSent: true)
             for service in self.services { service.lostConnection(to: peer, wereSent: true) }
@@ -131,7 +136,9 @@ extension ClusterNode {
 
     // MARK: Receiving
 
-    /// - Throws: What is wrong with the first message of a connection; it is closed then.
+    /// Validates the first message of a connection and returns its sender.
+    ///
+    /// If this throws, the connection is closed.
     func greeted(_ message: Weir_Cluster_ClusterMessage) throws(TransportError) -> ReplicaID {
         guard case .hello(let hello) = message.payload else {
             throw .unexpected("a connection begins with a greeting")
@@ -149,7 +156,9 @@ extension ClusterNode {
         return sender
     }
 
-    /// - Throws: What nobody sends who works as this node does; the connection is closed then.
+    /// Handles a message from another node.
+    ///
+    /// Throws if the message violates the protocol, and the connection is then closed.
     func receive(_ message: Weir_Cluster_ClusterMessage, from sender: ReplicaID) throws(TransportError) {
         guard !self.isStopped else { return }
         switch message.payload {
@@ -185,21 +194,21 @@ extension ClusterNode {
         }
     }
 
-    /// Counts a connection that is closed for what came on it, and says whose it was.
+    /// Counts and logs a connection that is being closed because of what the peer sent.
     func refuse(_ error: any Error, from address: String) {
-        // Who says nothing only looks whether somebody listens.
+        // A peer that sends nothing is only checking whether the port is open.
         let isHarmless =
             switch error {
             case TransportError.early, TransportError.removed, PeerRefusal.silent: true
             default: false
             }
         if !isHarmless { self.misbehavedCount += 1 }
-        // Garbage differs each time: numbers alone make no other line of it.
+        // Errors for garbage input differ in their numbers, so ignore digits when detecting repeated lines.
         let kind = "\(error)".filter { !$0.isNumber }
         self.lines.write("closing a connection from \(address): \(error)", as: "\(address) \(kind)")
     }
 
-    /// What a node is told that was removed.
+    /// Returns the message that notifies a node of its removal.
     func removal(of node: ReplicaID) -> Weir_Cluster_ClusterMessage {
         .with {
             $0.joined.cluster = self.identity.cluster
@@ -208,7 +217,7 @@ extension ClusterNode {
         }
     }
 
-    /// A member says that this node was removed from the cluster, while it was down or cut off.
+    /// Handles a member's notice that this node was removed from the cluster while it was down or partitioned.
     func heardOfRemoval(_ answer: Weir_Cluster_JoinAnswer) {
         guard ReplicaID(answer.id) == self.id, answer.cluster == self.identity.cluster, !answer.refusal.isEmpty else {
             return
@@ -217,7 +226,7 @@ extension ClusterNode {
     }
 }
 
-/// A connection that another node made, or somebody who wants to join.
+/// The handler for a connection opened by another node, or by a node that wants to join.
 final class InboundConnection: ChannelInboundHandler {
     typealias InboundIn = Weir_Cluster_ClusterMessage
 
@@ -225,16 +234,18 @@ final class InboundConnection: ChannelInboundHandler {
     private let isSecure: Bool
     private var peer: ReplicaID?
 
-    /// Who is at the other end by its certificate; comes before anything is read from a secured connection.
+    /// The peer's identity according to its certificate.
+    ///
+    /// It is set before anything is read from a secured connection.
     private var proven: AuthenticatedPeer?
 
-    /// Closes a connection that says nothing, and that of a newcomer who has had its answer.
+    /// The timer that closes a silent connection, or the connection of a joining node after its reply.
     private var deadline: Scheduled<Void>?
     private static let silenceLimit = TimeAmount.seconds(10)
     private static let answerLimit = TimeAmount.seconds(60)
     private var hasAskedToJoin = false
 
-    /// What came together with something that was refused isn't looked at.
+    /// Whether a message was rejected, in which case the messages that arrived with it are ignored.
     private var isRefused = false
     private var address = "somebody"
     private let poller = ConnectionPoller()
@@ -268,7 +279,7 @@ final class InboundConnection: ChannelInboundHandler {
         }
     }
 
-    /// Whether somebody may speak as this node.
+    /// Returns whether the peer is allowed to act as node `id`.
     private func isProven(_ id: ReplicaID) -> Bool {
         guard self.isSecure else { return true }
         guard case .node(let certificate) = self.proven else { return false }
@@ -317,7 +328,7 @@ final class InboundConnection: ChannelInboundHandler {
 
     func channelReadComplete(context: ChannelHandlerContext) {
         let expectsMessage = self.node.assumeIsolated { [peer = self.peer] node in
-            // Part of a large message is a sign of life too, and heartbeats may be queued after it.
+            // Part of a large message also shows that the peer is alive, and heartbeats may be queued after it.
             if let peer { node.recentSenders.insert(peer) }
             node.flushLinks()
             return exchange(&node.expectsNextMessage, with: false)
@@ -326,13 +337,15 @@ final class InboundConnection: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // A reset says that the process at the other end is gone, which the connection to it will show.
+        // A reset means that the peer's process is gone, which the outbound connection to it will detect.
         guard !(error is IOError) else { return context.close(promise: nil) }
         self.refuse(error, context)
     }
 }
 
-/// The connection on which this node sends: the other end says nothing, unless this node was removed.
+/// The handler for a connection on which this node sends.
+///
+/// The peer replies only if this node was removed from the cluster.
 private final class OutboundConnection: ChannelInboundHandler {
     typealias InboundIn = Weir_Cluster_ClusterMessage
 

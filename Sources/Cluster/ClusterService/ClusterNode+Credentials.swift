@@ -8,13 +8,15 @@ import NIOPosix
 import Platform
 import SecureChannels
 
-/// Certificates: where a node has them, it speaks to nobody without.
+/// Certificate handling.
+///
+/// A node that has a certificate communicates only with peers that also have one.
 extension ClusterNode {
     private nonisolated var store: CredentialsStore { CredentialsStore(dataDirectory: self.configuration.directory) }
 
     private nonisolated var time: Int64 { self.configuration.clock.millisecondsSince1970 }
 
-    /// The cluster that this node's certificate is for; nil where it has none.
+    /// The cluster named in this node's certificate, or nil if the node has none.
     var securedCluster: String? { self.credentials.map { "\($0.identity.cluster)" } }
 
     func loadCredentials() throws(ClusterError) {
@@ -25,7 +27,7 @@ extension ClusterNode {
         }
     }
 
-    /// Connections that are made from now on are secured with these.
+    /// Sets the credentials that secure new connections.
     private func use(_ credentials: NodeCredentials?) throws {
         self.tls = try credentials.map { try NodeTLS($0, clock: self.configuration.clock) }
         self.credentials = credentials
@@ -33,9 +35,10 @@ extension ClusterNode {
 
     // MARK: Renewal
 
-    /// Gets a certificate for another year when half of the time of this one is over.
+    /// Renews the certificate for another year once half of its validity period has passed.
     ///
-    /// Whoever has the authority's key makes one; others ask everybody, and somebody has it.
+    /// A node that has the authority's key issues its own certificate. Other nodes send a request to all members, one
+    /// of which has the key.
     func renewCertificateIfDue() async {
         guard let credentials = self.credentials, credentials.certificate.isRenewalDue(at: self.time) else { return }
         let (store, time) = (self.store, self.time)
@@ -58,7 +61,7 @@ extension ClusterNode {
         }
     }
 
-    /// Answers a member that wants another certificate, where this node can make one.
+    /// Issues a new certificate to a member that requests one, if this node has the authority's key.
     func renewCertificate(of node: ReplicaID, _ request: Weir_Cluster_JoinRequest) async {
         guard self.credentials != nil, let request = CertificateRequest(bytes: Array(request.certificateRequest)) else {
             return
@@ -79,7 +82,7 @@ extension ClusterNode {
     }
 
     func takeCertificate(_ answer: Weir_Cluster_JoinAnswer) async {
-        // Several may have answered.
+        // Several nodes may have replied.
         guard self.credentials?.certificate.isRenewalDue(at: self.time) == true else { return }
         let (store, time) = (self.store, self.time)
         do {
@@ -90,14 +93,14 @@ extension ClusterNode {
         }
     }
 
-    // MARK: Newcomers
+    // MARK: Joining
 
-    /// Adds what a token proves to a request, and makes the key that the certificate will be for.
+    /// Adds the token's secret and a certificate request to a join request, and creates the key for the certificate.
     func prepareJoining(_ request: inout Weir_Cluster_JoinRequest) throws(ClusterError) -> PrivateKey? {
         guard let token = self.configuration.joinToken else { return nil }
         do {
             let key = try self.store.joiningKey(at: self.time)
-            // It is for people; an IPv6 address, for one, is none.
+            // The name is only for display. Some hosts, such as IPv6 addresses, are not valid names.
             guard let name = NodeName(self.address.host) ?? NodeName("node") else {
                 throw ClusterError.refused("\(self.address.host) names no node")
             }
@@ -124,7 +127,7 @@ extension ClusterNode {
 
     // MARK: Admitting
 
-    /// Whether a newcomer may come in, before it is given a number.
+    /// Checks the token of a joining node before the node is assigned a number.
     func checkToken(_ request: Weir_Cluster_JoinRequest) async throws {
         guard self.credentials != nil else { return }
         let (store, time) = (self.store, self.time)
@@ -142,7 +145,7 @@ extension ClusterNode {
         }
     }
 
-    /// Redeems the token for a node, and answers with its certificate.
+    /// Redeems the token for a node, and adds the node's certificate to the reply.
     func certify(
         _ id: ReplicaID,
         _ request: Weir_Cluster_JoinRequest,

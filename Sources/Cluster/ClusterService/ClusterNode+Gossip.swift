@@ -5,7 +5,7 @@ import Credentials
 import GossipCore
 import RaftCore
 
-/// The shell of ``GossipMember``: signatures, heartbeats, and the consequences of an unreachable node.
+/// The I/O layer around ``GossipMember``, which handles signatures, heartbeats and unreachable nodes.
 extension ClusterNode {
     func startGossip() {
         var configuration = self.configuration.gossip
@@ -20,6 +20,8 @@ extension ClusterNode {
         )
     }
 
+    /// Increments and returns the stored start counter.
+    ///
     /// Returns 0 if the counter cannot be written, because a full disk must not keep the node from starting.
     private func countStart() -> UInt64 {
         let store = CredentialsStore(dataDirectory: self.configuration.directory)
@@ -43,7 +45,9 @@ extension ClusterNode {
         return self.unreachable.count > count
     }
 
-    /// - Throws: The message is malformed or has an invalid signature; the connection is closed then.
+    /// Handles a gossip message.
+    ///
+    /// Throws if the message is malformed or has an invalid signature, and the connection is then closed.
     func take(_ encoded: Weir_Cluster_GossipUpdate, from sender: ReplicaID) throws(TransportError) {
         guard let message = GossipMessage(encoded, from: sender) else {
             throw .unexpected("node \(sender) sent gossip that can't be read")

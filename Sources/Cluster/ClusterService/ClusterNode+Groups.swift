@@ -7,17 +7,20 @@ import NIOCore
 import NIOPosix
 import RaftCore
 
-/// The replicas of this node.
+/// Management of this node's replicas.
 extension ClusterNode {
     static let groupsFolder = "groups"
     static let metadataFolder = "metadata"
 
-    /// The directory as this node knows it: what it says was decided, and there may be news.
+    /// This node's copy of the directory, which contains only committed changes but may be out of date.
     package var directory: ClusterDirectory {
         self.hosts[Self.metadataGroup]?.machine as? ClusterDirectory ?? ClusterDirectory()
     }
 
-    /// Letters, digits, `-`, `_` and `.`, beginning with a letter or a digit: a group is a folder.
+    /// Returns whether a group name is valid.
+    ///
+    /// The name is used as a folder name, so it must consist of letters, digits, `-`, `_` and `.`, and start with a
+    /// letter or a digit.
     package static func isGroupName(_ name: String) -> Bool {
         guard let first = name.utf8.first, name.utf8.count <= 64 else { return false }
         let isWord = { (byte: UInt8) in
@@ -26,7 +29,9 @@ extension ClusterNode {
         return isWord(first) && name.utf8.allSatisfy { isWord($0) || [0x2D, 0x2E, 0x5F].contains($0) }
     }
 
-    /// `service`: whose group it is; nil for the directory's.
+    /// Opens this node's replica of a group.
+    ///
+    /// `service` is the service that owns the group, or nil for the metadata group.
     func open(_ group: String, of service: String?, founding: RecoveredState) throws(ClusterError) {
         let place = service.map { GroupFolder(group: group, service: $0) }
         let folder = place.map { "\(Self.groupsFolder)/\($0.name)" } ?? Self.metadataFolder
@@ -55,7 +60,7 @@ extension ClusterNode {
         }
     }
 
-    /// Those that this node has replicas of from before.
+    /// Opens the replicas that are already stored in the data directory.
     func openKnownGroups() throws(ClusterError) {
         let directory = self.configuration.directory
         let names: [String]
@@ -70,13 +75,13 @@ extension ClusterNode {
         }
     }
 
-    /// Whether a service that this node knows may have a group of this name.
+    /// Returns whether this node supports the service and the group name is valid for it.
     private func mayHave(_ group: String, of service: String) -> Bool {
         guard let kind = self.kinds[service] else { return false }
         return Self.isGroupName(group) || group == kind.ownGroup
     }
 
-    /// From now on the folder of the groups says that there must be metadata.
+    /// Creates the groups folder, whose existence shows from now on that the metadata must exist too.
     private func noteMetadata() {
         do {
             try self.disk.createDirectory("\(self.configuration.directory)/\(Self.groupsFolder)")
@@ -113,7 +118,8 @@ extension ClusterNode {
         }
     }
 
-    /// Says what an operator needs to know why leaders change: who was silent, and whether this node could have heard it.
+    /// Logs which leader was silent and whether this node itself was delayed, so that an operator can diagnose leader
+    /// changes.
     private func noteMissing(_ leader: ReplicaID, of host: ReplicaHost, _ silence: Int64) {
         let (delay, worked) = self.ticker?.worst ?? (.zero, .zero)
         let milliseconds = { (duration: Duration) in Int64(duration / .milliseconds(1)) }
@@ -128,10 +134,12 @@ extension ClusterNode {
         return self.kinds[service]?.ownGroup == host.group ? "the \(service)" : "the group '\(host.group)'"
     }
 
-    /// A replica that stopped is opened again every second.
+    /// The time in milliseconds for which a failure of the metadata replica is reported.
+    ///
+    /// A failed replica is reopened every second.
     private static let failureMilliseconds: Int64 = 5_000
 
-    /// Opens the replica again after a while: what storage holds then is what counts.
+    /// Stops a failed replica and, if it may restart, reopens it from storage after a delay.
     private func failed(_ host: ReplicaHost, _ reason: String, mayRestart: Bool) {
         guard !self.isStopped else { return }
         let what = "the replica of \(self.title(of: host)) stopped: \(reason)"
@@ -162,14 +170,15 @@ extension ClusterNode {
                 self.forget(node.id)
             } else {
                 let before = self.listedAddresses.updateValue(node.address, forKey: node.id)
-                // Only then: a node that was started at another address says so itself before the directory does.
+                // Otherwise keep the known address, because a node that restarts at a new address announces it before
+                // the directory has it.
                 let isNews = before == nil ? !self.greeters.contains(node.id) : before != node.address
                 if isNews { self.learn(node.id, node.address) }
             }
         }
         self.introduce()
         self.tellMembers()
-        // Who of their voters is up may have changed.
+        // The set of voters that are up may have changed.
         for host in self.sortedHosts { self.tellService(of: host) }
         self.noteIdentity()
         for (name, group) in directory.sortedGroups where group.founders.contains(self.id) && self.hosts[name] == nil {
@@ -189,9 +198,12 @@ extension ClusterNode {
         self.perform(self.gossip.step(.removed(node)))
     }
 
-    /// Takes a node off the cluster for good: nobody speaks to it any more, whatever certificate it has.
+    /// Removes a node from the cluster permanently.
     ///
-    /// One that is up gets nothing more to do, ends when others decide in its place, and only then has left.
+    /// Members then refuse its connections, whatever certificate it has.
+    ///
+    /// A node that is up gets no new work, exits once other nodes have taken over its votes, and is only then marked as
+    /// left.
     package func remove(_ number: UInt32) async throws(ClusterError) {
         guard let node = self.directory.nodes[number], node.status != .left else {
             throw .refused("can't remove node \(number): the cluster has no such node; 'weir nodes' lists them")
@@ -207,19 +219,20 @@ extension ClusterNode {
         _ = try await self.call(.command(command.encoded), group: Self.metadataGroup)
     }
 
-    /// Has something done, once, when this node was asked to go and nobody needs it any more.
+    /// Registers an action to run once, when this node has been asked to leave and is no longer needed.
     package func whenRemoved(_ action: @escaping @Sendable () -> Void) {
         self.onRemoval = action
         if self.identity.hasLeft { action() }
     }
 
-    /// After it has decided nothing for so long, others know that too.
+    /// The time in milliseconds that a leaving node waits after it stops voting, so that the other nodes also learn of
+    /// the change.
     private static let idleMilliseconds: Int64 = 1_000
 
-    /// Ends this node if it was asked to go.
+    /// Leaves the cluster if this node was asked to and is no longer a voter.
     private func goIfAsked() {
         guard self.directory.nodes[self.id.node]?.status == .leaving, self.onRemoval != nil else { return }
-        // Of a replica that is being opened nobody knows yet what it decides.
+        // A replica that is still being opened may turn out to be a voter.
         guard !self.hosts.values.contains(where: { $0.replica?.membership.voters.contains(self.id) != false }) else {
             self.decidedAt = self.now
             return
@@ -228,7 +241,7 @@ extension ClusterNode {
         self.leave()
     }
 
-    /// Notes that this node belongs to the cluster no more, and ends it.
+    /// Records that this node no longer belongs to the cluster, and runs the removal action.
     func leave() {
         guard !self.identity.hasLeft else { return }
         self.log("this node was removed from the cluster")
@@ -241,7 +254,7 @@ extension ClusterNode {
         }
     }
 
-    /// The replica that a message is for; one is made where another node has made this one a member.
+    /// Returns the replica that a message is for, and creates it if another node has added this node to the group.
     func host(ofGroup name: String) -> ReplicaHost? {
         if let host = self.hosts[name] { return host }
         guard let group = self.directory.groups[name], !group.founders.contains(self.id) else { return nil }
@@ -249,10 +262,12 @@ extension ClusterNode {
         return self.hosts[name]
     }
 
-    /// A replica that was without a leader for so long may not belong to its group any more, and is the last to hear that.
+    /// The time in milliseconds without a leader after which a replica may have been removed from its group without
+    /// being notified.
     private static let leaderlessMilliseconds: Int64 = 1_000
 
-    /// Somebody who may know who leads a group, where this node has no replica that would know.
+    /// Returns a node that may know the leader of a group, or nil if the local replica has recently heard from a
+    /// leader.
     func someMember(of group: String) -> ReplicaID? {
         if let host = self.hosts[group], self.now - host.ledAt < Self.leaderlessMilliseconds { return nil }
         let voters = self.hosts[Self.metadataGroup]?.replica?.membership.voters ?? []
@@ -260,31 +275,32 @@ extension ClusterNode {
         return candidates.isEmpty ? nil : candidates[self.random.next(in: 0..<candidates.count)]
     }
 
-    /// What this node's replica of a group answers, which may be behind the others; nil where it has none.
+    /// Returns the reply of this node's replica to a query, which may be stale, or nil if the node has no usable
+    /// replica.
     package func knownAnswer(to query: [UInt8], in group: String) -> [UInt8]? {
         guard let host = self.hosts[group] else { return nil }
-        // One that belongs to the group no more would give what it had then for ever; where nobody leads the cluster either,
-        // there is nothing else.
+        // A replica that was removed from its group would return its last state forever. If the cluster has no leader
+        // either, nothing better is available.
         let isLed = { (host: ReplicaHost) in self.now - host.ledAt < Self.leaderlessMilliseconds }
         guard isLed(host) || self.hosts[Self.metadataGroup].map({ !isLed($0) }) ?? false else { return nil }
         return host.machine.answer(query)
     }
 
-    /// Who may lead a group: one node where that is known.
+    /// Returns the leader of a group if it is known, or otherwise all voters.
     package func possibleLeaders(of group: String) -> [ReplicaID] {
         if let leader = self.hosts[group]?.replica?.leader { return [leader] }
         return self.hosts[Self.metadataGroup]?.replica?.membership.voters ?? []
     }
 
-    /// Whether there is a group of this name, as far as anybody knows.
+    /// Returns whether a group exists, asking the leader if the local directory does not list it.
     package func hasGroup(_ name: String) async throws(ClusterError) -> Bool {
         if self.directory.groups[name] != nil { return true }
         return try await !self.call(.query(Array(name.utf8)), group: Self.metadataGroup).isEmpty
     }
 
-    /// Makes a group of the voters where there is none of this name.
+    /// Creates a group on the cluster's voters, unless it already exists.
     ///
-    /// `service`: What the group is for; `times`: how soon it takes its leader for lost, nil for the usual.
+    /// `service` is the service that owns the group. `times` holds its Raft timeouts, or is nil for the defaults.
     package func makeGroup(
         _ name: String,
         of service: ServiceKind,
@@ -308,7 +324,7 @@ extension ClusterNode {
         switch DirectoryOutcome(result) {
         case .done: return
         case .outdated(let node): throw self.missing(service, for: name, node)
-        // Whoever leads is too old itself.
+        // The leader's own version is too old.
         case .unreadable: throw self.missing(service, for: name, nil)
         case .refused, nil:
             throw .refused(
@@ -318,9 +334,9 @@ extension ClusterNode {
         }
     }
 
-    /// Who decides in the cluster, which a node that begins has to read first.
+    /// Returns the voters of the cluster, waiting until a starting node has loaded them.
     ///
-    /// Empty where it never learns it.
+    /// Returns an empty array after a timeout.
     private func knownVoters() async -> [ReplicaID] {
         let deadline = self.now + self.configuration.callTimeout
         while true {
@@ -333,7 +349,7 @@ extension ClusterNode {
 
     // MARK: Views
 
-    /// What this node decides as a leader: who is down, and who belongs to a group.
+    /// Proposes changes of node status and group membership for the groups that this node leads.
     func lookAtViews() {
         self.introduceIfNeeded()
         guard let metadata = self.hosts[Self.metadataGroup], let replica = metadata.replica else { return }
@@ -374,26 +390,29 @@ extension ClusterNode {
     }
 
     private func change(_ host: ReplicaHost, _ voters: [ReplicaID], _ learners: [ReplicaID]) {
-        // Nobody waits for it: where it is refused, the next look asks again.
+        // No caller waits for the result. If the change is rejected, the next check proposes it again.
         let id = ProposalID(rawValue: .max)
         self.perform(host.step(.changeMembership(id, target: Membership(voters: voters, learners: learners))), of: host)
     }
 
-    /// A proposal of this leader that nobody waits for: what is lost is decided again.
+    /// Proposes a directory change without waiting for the result.
+    ///
+    /// A lost proposal is repeated by a later check.
     private func propose(_ command: DirectoryCommand) {
         guard let metadata = self.hosts[Self.metadataGroup] else { return }
         let proposal = Proposal(id: ProposalID(rawValue: .max), command: command.encoded)
         self.perform(metadata.step(.propose([proposal])), of: metadata)
     }
 
-    /// Tells the others where this node is reached now, and what it says of itself, if they know something else.
+    /// Proposes this node's current addresses and labels if the directory's copy is out of date.
     private func introduceIfNeeded() {
         let own = self.directory.nodes[self.id.node].flatMap { $0.id == self.id ? $0 : nil }
         if let own, own.address != self.address.description || own.httpAddress != self.httpAddress {
             self.introduce(.move(self.id, address: self.address.description, httpAddress: self.httpAddress))
         }
         let labels = self.ownLabels
-        // Also where this node has no replica of the directory, or an older version that had one skipped them.
+        // Send them even if this node has no replica of the directory, or if an older version skipped them in its
+        // replica.
         if !self.hasSaidLabels, !labels.isEmpty || own.map({ !$0.labels.isEmpty }) ?? false {
             self.introduce(.label(self.id, labels)) { self.hasSaidLabels = true }
         }
@@ -402,7 +421,7 @@ extension ClusterNode {
     private func introduce(_ command: DirectoryCommand, onDone: @escaping () -> Void = {}) {
         guard self.calls.numbers(where: { $0.request == .command(command.encoded) }).isEmpty else { return }
         Task {
-            // Where nobody leads, the next look asks again.
+            // If there is no leader, the next check retries.
             let result = try? await self.call(.command(command.encoded), group: Self.metadataGroup)
             if let result, case .done = DirectoryOutcome(result) { onDone() }
         }

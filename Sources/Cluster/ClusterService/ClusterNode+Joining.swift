@@ -10,13 +10,13 @@ import Platform
 import RaftCore
 import SecureChannels
 
-/// How a node becomes a member.
+/// Joining or founding a cluster.
 extension ClusterNode {
     static let protocolVersion: UInt32 = 2
     private static let joinPauseMilliseconds: Int64 = 500
     private static let firstNode = ReplicaID(node: 1)
 
-    /// Finds out who this is, and says what the metadata group begins with here.
+    /// Loads or establishes this node's identity, and returns the initial state of its metadata replica.
     func identify() async throws(ClusterError) -> RecoveredState {
         let file = IdentityFile(disk: self.disk, directory: self.configuration.directory)
         if let known = try file.read() { self.identity = known }
@@ -49,12 +49,14 @@ extension ClusterNode {
         return self.foundingState
     }
 
-    /// Without its metadata, the first node would found a second cluster, and any other forget whom it voted for.
+    /// Checks that the metadata still exists.
+    ///
+    /// Without it, the first node would found a second cluster, and any other node would forget its votes.
     private func checkMetadataIsThere() throws(ClusterError) {
         let directory = self.configuration.directory
         let names: [String]
         do { names = try self.disk.list(directory) } catch { throw .node("\(error)") }
-        // The groups' folder is made when the metadata is there.
+        // The groups folder is created only after the metadata exists.
         guard names.contains(Self.groupsFolder), !names.contains(Self.metadataFolder) else { return }
         throw .node(
             "can't start: '\(directory)/\(Self.metadataFolder)' is gone, and with it what this node promised the others; "
@@ -62,7 +64,7 @@ extension ClusterNode {
         )
     }
 
-    /// A wrong directory looks like a new one: who mistyped it learns that this node is alone.
+    /// Logs that a new cluster is being created, because a mistyped data directory looks like a new one.
     private func tellOfFounding() {
         let directory = self.configuration.directory
         let own = [IdentityFile.name, Self.groupsFolder, "credentials", "lock"]
@@ -77,9 +79,10 @@ extension ClusterNode {
         self.identity.id = Weir_Cluster_NodeID(Self.firstNode)
     }
 
-    /// What the metadata group begins with here: the first node founds it, everybody else gets it from others.
+    /// The initial state of this node's metadata replica.
     ///
-    /// The first node is in the directory before anybody can ask to join.
+    /// The first node founds the group, and all other nodes start empty and receive the log. The first node is in the
+    /// directory before any other can ask to join.
     private var foundingState: RecoveredState {
         guard ReplicaID(self.identity.id) == Self.firstNode,
             let birth = IdempotencyKey(bytes: Array(self.identity.birth))
@@ -125,7 +128,7 @@ extension ClusterNode {
             }
             guard self.now < end, !self.isStopped else { break }
             let pause = self.loop.scheduleTask(in: .milliseconds(Self.joinPauseMilliseconds)) {}
-            try? await pause.futureResult.get()  // only fails at shutdown
+            try? await pause.futureResult.get()  // This fails only at shutdown.
         }
         let names = self.configuration.seeds.map(\.description).joined(separator: " or ")
         throw .node("can't join the cluster of the node at \(names): \(failure)")
@@ -139,7 +142,7 @@ extension ClusterNode {
         self.identity.nodes = answer.nodes
     }
 
-    /// Opens a connection, asks, and waits for the answer.
+    /// Connects to a member, sends a join request and waits for the reply.
     private func ask(
         _ member: NodeAddress,
         _ request: Weir_Cluster_JoinRequest
@@ -171,21 +174,21 @@ extension ClusterNode {
         return try await promise.futureResult.get()
     }
 
-    /// Whether this machine has an address, and nobody listens there.
+    /// Returns whether an address belongs to this machine and is not in use.
     package static func canListen(on address: NodeAddress) async -> Bool {
         let group = MultiThreadedEventLoopGroup.singleton
         let bound = try? await ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .bind(host: address.host, port: address.port).get()
         guard let bound else { return false }
-        try? await bound.close()  // it was open
+        try? await bound.close()  // Closing an open listener cannot fail.
         return true
     }
 
-    /// Answers a newcomer once the voters have taken it in.
+    /// Handles a join request, and replies once the voters have admitted the node or it has been rejected.
     func admit(_ request: Weir_Cluster_JoinRequest, answering channel: any Channel) async {
         var answer = Weir_Cluster_JoinAnswer()
-        // Says, also with a refusal, whether there is a cluster to join.
+        // A rejection also reports whether there is a cluster to join.
         answer.cluster = self.identity.cluster
         do {
             guard self.identity.hasID else { throw ClusterError.refused("it doesn't belong to a cluster yet") }
@@ -228,7 +231,7 @@ extension ClusterNode {
     }
 }
 
-/// The newcomer's end of the connection on which it asks to join.
+/// The joining node's handler for the connection on which it sends its join request.
 private final class JoiningConnection: ChannelInboundHandler {
     typealias InboundIn = Weir_Cluster_ClusterMessage
 
@@ -247,7 +250,8 @@ private final class JoiningConnection: ChannelInboundHandler {
         context.fireChannelActive()
     }
 
-    /// The secret of a token goes to nobody who hasn't proven to be the cluster that it is for.
+    /// Sends the request once the peer has proved that it belongs to the token's cluster, so that no other peer sees
+    /// the secret.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is AuthenticatedPeer { self.ask(context) }
         context.fireUserInboundEventTriggered(event)

@@ -3,22 +3,26 @@ package import ClusterCore
 package import CoreTypes
 import FoundationEssentials
 
-/// Something that was asked of another node.
+/// A pending request to a specific node.
 struct Question {
     let node: ReplicaID
     let deadline: Int64
     let give: @Sendable (Result<[UInt8], ClusterError>) -> Void
 }
 
-/// The questions that aren't answered yet, by number.
+/// The pending requests to specific nodes, by number.
 struct QuestionTable {
     var open: [UInt64: Question] = [:]
     private var lastNumber: UInt64
 
-    /// More than that are refused.
+    /// The maximum number of pending requests.
+    ///
+    /// Further requests are rejected.
     static let limit = 1_024
 
-    /// As in ``CallTable``.
+    /// Creates a table.
+    ///
+    /// `start` must be random, as in ``CallTable``.
     init(start: UInt64) { self.lastNumber = start >> 2 }
 
     mutating func add(_ question: Question) -> UInt64 {
@@ -28,12 +32,13 @@ struct QuestionTable {
     }
 }
 
-/// Questions to one certain node, which its ``NodeService`` answers.
+/// Requests to a specific node, which that node's ``NodeService`` handles.
 ///
-/// They and their answers can be lost, and whoever asks asks again: a question must do no harm when it comes twice.
+/// Requests and replies can be lost and callers retry, so every request must be idempotent.
 extension ClusterNode {
-    /// Asks a node, which may be this one, several questions at once, for a thread that may wait; this node must not be shut
-    /// down meanwhile.
+    /// Sends several requests concurrently to a node, which may be this one, and blocks until all have completed.
+    ///
+    /// This node must not be shut down during the call.
     package nonisolated func askAndWait(
         _ requests: [[UInt8]],
         of node: ReplicaID,
@@ -49,9 +54,7 @@ extension ClusterNode {
         return answers.map { $0.take() }
     }
 
-    /// Asks several nodes the same.
-    ///
-    /// - Returns: The answers of those that gave one in time.
+    /// Sends the same request to several nodes, and returns the replies that arrive in time.
     package func ask(
         _ request: [UInt8],
         of nodes: [ReplicaID],
@@ -68,7 +71,7 @@ extension ClusterNode {
         }
     }
 
-    /// Asks a node, which may be this one.
+    /// Sends a request to a node, which may be this one, and returns the reply.
     package func ask(
         _ request: [UInt8],
         of node: ReplicaID,
@@ -81,7 +84,9 @@ extension ClusterNode {
         return try result.get()
     }
 
-    /// As ``ask(_:of:_:milliseconds:)``; `give` is called once, on the node's event loop.
+    /// Callback variant of ``ask(_:of:_:milliseconds:)``.
+    ///
+    /// `give` is called once, on the node's event loop.
     package func ask(
         _ request: [UInt8],
         of node: ReplicaID,
@@ -114,7 +119,7 @@ extension ClusterNode {
         from node: ReplicaID,
         _ give: @escaping @Sendable ([UInt8]) -> Void
     ) {
-        // A node that is starting has nobody yet who answers: it is asked again.
+        // A node that is starting has no receiver yet. The caller will retry.
         self.receivers[service]?.asked(request, by: node, answer: give)
     }
 

@@ -5,7 +5,7 @@ import FoundationEssentials
 import NIOCore
 import RaftCore
 
-/// What the services of this node are told, and what they tell each other.
+/// Notifications to this node's services, and messages between services on different nodes.
 extension ClusterNode {
     /// Attaches a service that observes the groups of a kind and receives its messages.
     package func attach(_ service: any NodeService, as kind: ServiceKind) {
@@ -29,15 +29,17 @@ extension ClusterNode {
 
     var sortedHosts: [ReplicaHost] { self.hosts.values.sorted { $0.group < $1.group } }
 
-    /// Tells an operator something.
+    /// Writes a message to the operator's log.
     package nonisolated func note(_ text: String) { self.log(text) }
 
-    /// Runs something on the event loop of this node, in the order in which it was asked for.
+    /// Runs an action on this node's event loop.
+    ///
+    /// Actions run in the order in which they were posted.
     package nonisolated func post(_ action: @escaping @Sendable (isolated ClusterNode) -> Void) {
         self.loop.execute { self.assumeIsolated { action($0) } }
     }
 
-    /// Like ``post(_:)``, but runs `action` at once if the caller is on the event loop.
+    /// Like ``post(_:)``, but runs `action` immediately if the caller is on the event loop.
     package nonisolated func runOrPost(_ action: @escaping @Sendable (isolated ClusterNode) -> Void) {
         if self.loop.inEventLoop { self.assumeIsolated(action) } else { self.post(action) }
     }
@@ -51,7 +53,7 @@ extension ClusterNode {
         service.changed(view)
     }
 
-    /// A group as this node's replica has it; nil where it has none, or is still reading it.
+    /// Returns the local replica's view of a group, or nil if there is no replica or it is still loading.
     package func view(of group: String) -> GroupView? {
         guard let host = self.hosts[group], let voters = host.replica?.membership.voters else { return nil }
         let nodes = self.directory.nodes
@@ -67,12 +69,13 @@ extension ClusterNode {
         )
     }
 
-    /// Without a leader for so long a node does nothing more for a group.
+    /// The time in milliseconds without a leader after which a node stops working for a group.
     ///
-    /// Elections take less. A voter that hears no majority stops earlier, before the others take over its work.
+    /// Elections take less time. A voter that cannot reach a majority stops earlier, before the other nodes take over
+    /// its work.
     private static let cutOffMilliseconds: Int64 = 3_000
 
-    /// Looks which groups are led.
+    /// Checks which groups have lost or regained their leader, and notifies their services.
     func noteSilence() {
         for host in self.hosts.values {
             let isIsolated = self.isInMinority && host.replica?.leader == nil
@@ -107,14 +110,18 @@ extension ClusterNode {
 
     // MARK: Messages
 
-    /// Says something to a node's part of a service, which may be this node's; it can be lost.
+    /// Sends a message to a service on a node, which may be this one.
+    ///
+    /// The message can be lost.
     package func tell(_ message: [UInt8], to node: ReplicaID, of service: ServiceKind) {
         guard node != self.id else { return self.deliver(message, from: self.id, to: service.name) }
         self.send(Self.payload(message, of: service.name), to: node)
         self.flushLinks()
     }
 
-    /// Versions before services have fields of their own for what jobs say: it goes as they read it.
+    /// Wraps a service message.
+    ///
+    /// Job messages use their own fields, because versions that predate services expect them there.
     private static func payload(
         _ message: [UInt8],
         of service: String
@@ -131,7 +138,7 @@ extension ClusterNode {
         self.deliver(Array(message.body), from: node, to: message.service)
     }
 
-    /// What jobs say in fields of their own.
+    /// Delivers a job message that arrived in its own field.
     func takeMessageOfJobs(_ payload: Weir_Cluster_ClusterMessage.OneOf_Payload, from node: ReplicaID) {
         var message = Weir_Cluster_ClusterMessage()
         message.payload = payload
@@ -139,7 +146,7 @@ extension ClusterNode {
     }
 
     private func deliver(_ message: [UInt8], from node: ReplicaID, to service: String) {
-        // A node that is starting has no services yet, and another version may not know one.
+        // A node that is starting has no services yet, and a node of another version may lack the service.
         guard let receiver = self.receivers[service] else { return }
         receiver.received(message, from: node)
         self.expectsNextMessage = receiver.expectsNextMessage

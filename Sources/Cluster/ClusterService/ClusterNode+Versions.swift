@@ -2,20 +2,22 @@ package import ClusterCore
 import ClusterMessages
 import CoreTypes
 
-/// What nodes of different versions read, so that a cluster can be upgraded node by node.
+/// Tracking of the formats that nodes of different versions can read, which allows rolling upgrades.
 extension ClusterNode {
-    /// The newest form of a service's commands that all members of the cluster read; 0 where one of them doesn't know the service.
+    /// Returns the newest command format of a service that all members can read, or 0 if any member lacks the service.
     ///
-    /// Nobody proposes a later one: replicas that can't read it would stop. It only grows, unless a node gets an older program
-    /// again. A node that doesn't know the members, as it is new or has no replica of the directory, answers for the oldest release.
+    /// Never propose a newer format, because replicas that cannot read it would stop. The version only increases,
+    /// unless a node is downgraded. A node that does not know the members, because it is new or has no replica of the
+    /// directory, returns the version of the oldest release.
     package func version(of kind: ServiceKind) -> Int { self.commonVersions[kind.name] }
 
-    /// What this node tells the others of itself.
+    /// The labels that this node reports to the cluster, including its versions.
     var ownLabels: NodeLabels {
         self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) ?? self.configuration.labels
     }
 
-    /// Without a label to spare the others must take this node for one of an older version.
+    /// Logs a warning if there is no space for the versions label, in which case other nodes must treat this node as an
+    /// older version.
     func tellOfLabels() {
         guard self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) == nil else { return }
         self.log(
@@ -26,10 +28,12 @@ extension ClusterNode {
 
     // MARK: Groups
 
-    /// Names in an error.
+    /// The maximum number of nodes that an error message lists.
     private static let namesLimit = 5
 
-    /// Why there can't be a group of a service yet; `number` is one of the nodes that don't know it, if somebody said that.
+    /// Returns the error for a group that cannot be created because some nodes lack its service.
+    ///
+    /// `number` is one of those nodes, if the leader reported one.
     func missing(_ service: ServiceKind, for group: String, _ number: UInt32?) -> ClusterError {
         var nodes = self.directory.nodes(without: service.name)
         if let node = number.flatMap({ self.directory.nodes[$0] }), !nodes.contains(node) { nodes.append(node) }
@@ -42,11 +46,11 @@ extension ClusterNode {
         )
     }
 
-    // MARK: Newcomers
+    // MARK: Joining nodes
 
-    /// Has the voters make a newcomer a member.
+    /// Asks the voters to admit a joining node, and returns its identity.
     ///
-    /// - Throws: It couldn't read what the cluster has written, or there is no room.
+    /// Throws if the node could not read the cluster's data, or if the cluster is full.
     func takeIn(
         _ request: Weir_Cluster_JoinRequest,
         as birth: IdempotencyKey
@@ -58,7 +62,7 @@ extension ClusterNode {
                 "its version of Weir is too old to read the \(service) of this cluster; install the version that the other nodes run"
             )
         }
-        // A member that never said what it reads may not know the command that has the labels with it.
+        // A member that has never reported its versions may not support the command that includes labels.
         let isEverybodyKnown = directory.service(beyond: .unsaid) != nil
         let admission = DirectoryCommand.admit(
             birth: birth,

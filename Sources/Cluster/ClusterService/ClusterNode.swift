@@ -10,12 +10,12 @@ import Platform
 import RaftCore
 import SecureChannels
 
-/// One node of a cluster: its replicas, its connections to others, and what it knows of them.
+/// One node of a cluster, with its replicas, its connections to other nodes and its knowledge of them.
 ///
-/// It performs what ``RaftReplica``, ``GossipMember`` and ``ViewKeeper`` decide. The metadata group holds the
-/// ``ClusterDirectory``; every node is a member of it, and a few vote.
+/// The node performs the effects that ``RaftReplica``, ``GossipMember`` and ``ViewKeeper`` return. The metadata group
+/// holds the ``ClusterDirectory``. Every node is a member of that group, and a few nodes are voters.
 ///
-/// Isolation: an event loop of its own, on which its connections live as well; nothing on it waits for a disk.
+/// Isolation: a dedicated event loop, which also runs the node's connections. Nothing on it blocks on a disk.
 package actor ClusterNode {
     package nonisolated let configuration: ClusterConfiguration
     nonisolated let loop: any EventLoop
@@ -26,53 +26,56 @@ package actor ClusterNode {
     private let clock = SystemMonotonicClock()
     private var directoryLock: DirectoryLock?
 
-    /// For the identity file, whose writes may wait.
+    /// The thread for writes of the identity file, which may block.
     let files = NIOThreadPool(numberOfThreads: 1)
 
-    // Who this is.
+    // This node's identity.
     var identity = Weir_Cluster_NodeIdentity()
     package internal(set) var id = ReplicaID(node: 0)
     package internal(set) var address = NodeAddress(host: "127.0.0.1", port: 0)
     var httpAddress = ""
 
-    /// Secures connections; nil where this node has no credentials, and so speaks to its own machine.
+    /// The TLS configuration, or nil if this node has no credentials and therefore communicates only within its own
+    /// machine.
     var tls: NodeTLS?
     var credentials: NodeCredentials?
 
-    // Replicas, by the names of their groups.
+    // The replicas, by group name.
     var hosts: [String: ReplicaHost] = [:]
     var random: SplitMix64
 
-    // Others.
+    // Other nodes.
     var links: [ReplicaID: PeerLink] = [:]
     var bulkLinks: [ReplicaID: PeerLink] = [:]
     var addresses: [ReplicaID: NodeAddress] = [:]
 
-    /// The addresses that the directory had when it changed last.
+    /// The addresses that the directory listed at its last change.
     var listedAddresses: [ReplicaID: String] = [:]
     var gossip: GossipMember
 
-    /// Nil if this node has no credentials.
+    /// The signer and verifier of gossip, or nil if this node has no credentials.
     var authenticator: GossipAuthenticator?
 
     /// The nodes from which bytes have arrived since the last tick of gossip.
     var recentSenders: Set<ReplicaID> = []
 
-    /// Whether the service that received the last message of the current read expects another one at once.
+    /// Whether the service that received the last message of the current read expects another one immediately.
     var expectsNextMessage = false
 
-    /// Whether this node is a voter that does not hear a majority of the voters.
+    /// Whether this node is a voter that cannot reach a majority of the voters.
     var isInMinority = false
     var statusChangeCounts: [MemberRecord.Status: Int] = [:]
 
-    /// Whom gossip has been told of.
+    /// The nodes that have been passed to gossip.
     var introduced: Set<ReplicaID> = []
     var unreachable: Set<ReplicaID> = []
     var keeper: ViewKeeper
     private var listeners: [any Channel] = []
     var misbehavedCount = 0
 
-    /// The services whose groups this node can keep, by name; and those that run here.
+    /// The services whose groups this node can host, by name.
+    ///
+    /// `services` lists those that are running.
     let kinds: [String: ServiceKind]
     var services: [any NodeService] = []
 
@@ -80,16 +83,16 @@ package actor ClusterNode {
     var groupObservers: [String: any NodeService] = [:]
     var receivers: [String: any NodeService] = [:]
 
-    /// The nodes that belong to the cluster, as the services were told.
+    /// The members of the cluster, as last reported to the services.
     package internal(set) var members: [ClusterMember] = []
 
-    /// Who has said in this life where it is: it knows better than the directory as it was.
+    /// The nodes that have announced their address since this node started, which is more recent than the directory's.
     var greeters: Set<ReplicaID> = []
 
-    /// What all members read, as the directory says.
+    /// The versions that all members can read, according to the directory.
     var commonVersions = ServiceVersions.unsaid
 
-    /// Whether the voters have heard of this node's labels in this life.
+    /// Whether this node's labels have been committed since it started.
     var hasSaidLabels = false
 
     // Calls.
@@ -104,36 +107,41 @@ package actor ClusterNode {
     private var tickCount = 0
     var isStopped = false
 
-    /// What stopped the replica of the metadata group last, or one for good; and when that is past.
+    /// The last failure of the metadata replica, or a permanent failure of any replica, and the time at which it
+    /// expires.
     var failure: (reason: String, end: Int64)?
 
-    /// Is called once when this node was asked to go, and nobody needs it any more.
+    /// The action to run once when this node has been asked to leave and is no longer needed.
     var onRemoval: (@Sendable () -> Void)?
 
-    /// Whether somebody who belongs to a cluster has answered this newcomer.
+    /// Whether a member of a cluster has replied to this node's join request.
     var hasFoundMember = false
 
-    /// When it decided something last, after it was asked to go.
+    /// The last time at which this node was still a voter after it was asked to leave.
     var decidedAt = Int64.min / 2
 
-    /// Who voted when that was said last.
+    /// The voters as last logged.
     var toldVoters: [ReplicaID] = []
 
-    /// What the group of the ``ClusterDirectory`` is called; no user's group begins with a dot.
+    /// The name of the group that holds the ``ClusterDirectory``.
+    ///
+    /// User group names cannot start with a dot.
     package static let metadataGroup = ".cluster"
 
     private static let tickMilliseconds: Int64 = 10
     private static let ticksPerGossip = 5
     private static let ticksPerLook = 20
 
-    /// Ten minutes.
+    /// The interval between checks for certificate renewal, which is ten minutes.
     private static let ticksPerRenewal = 60_000
 
     package nonisolated var unownedExecutor: UnownedSerialExecutor {
         unsafe self.loop.executor.asUnownedSerialExecutor()
     }
 
-    /// `services` are those whose groups this node can keep; `log` takes what an operator should know, from any thread.
+    /// Creates a node that can host the groups of `services`.
+    ///
+    /// `log` receives messages for the operator, from any thread.
     package init(
         configuration: ClusterConfiguration,
         services: [ServiceKind],
@@ -154,15 +162,15 @@ package actor ClusterNode {
         self.keeper = ViewKeeper(configuration: configuration.view)
     }
 
-    /// Milliseconds of a clock that never goes back.
+    /// The monotonic time in milliseconds.
     package var now: Int64 { Int64(self.clock.now / .milliseconds(1)) }
 
-    // MARK: Life
+    // MARK: Lifecycle
 
-    /// Begins: as whoever it was, as a new node of a cluster, or with a cluster of its own.
+    /// Starts the node with its stored identity, as a new member of a cluster, or as the founder of a new cluster.
     ///
-    /// - Parameter httpAddress: Where people reach it, told to the other nodes.
-    /// - Throws: It can't be who it was, or nobody lets it in; it must be stopped.
+    /// - Parameter httpAddress: The address for clients, which is announced to the other nodes.
+    /// - Throws: An error if the node cannot restore its identity or is not admitted. The caller must then stop it.
     package func start(httpAddress: String) async throws(ClusterError) {
         self.httpAddress = httpAddress
         do {
@@ -198,7 +206,7 @@ package actor ClusterNode {
         }
     }
 
-    /// Nobody else reads what is in the data directory: the keys, and the programs with their passwords.
+    /// Makes the data directory private, because it contains keys and programs with passwords.
     private func claimDirectory() throws(EnvironmentError) {
         let directory = self.configuration.directory
         switch try PrivateDisk.claim(directory) {
@@ -220,9 +228,9 @@ package actor ClusterNode {
         for address in self.configuration.moreAddresses { _ = try await self.listen(on: address) }
     }
 
-    /// Takes the port that this node had last where any will do: others look for it there.
+    /// If the configured port is 0, listens on the port that this node used last, because other nodes expect it there.
     ///
-    /// - Returns: Nil where there is none, or somebody else has it.
+    /// Returns the port, or nil if there is no previous port or it is in use.
     private func listenAgain(on address: NodeAddress) async throws(ClusterError) -> Int? {
         guard address.port == 0,
             let known = try IdentityFile(disk: self.disk, directory: self.configuration.directory).read(),
@@ -231,7 +239,7 @@ package actor ClusterNode {
         return try? await self.listen(on: NodeAddress(host: address.host, port: last.port))
     }
 
-    /// - Returns: The port.
+    /// Listens on an address and returns the port.
     private func listen(on address: NodeAddress) async throws(ClusterError) -> Int {
         do {
             let channel = try await ServerBootstrap(group: self.loop)
@@ -241,7 +249,7 @@ package actor ClusterNode {
                 .childChannelInitializer { channel in
                     channel.eventLoop.makeCompletedFuture {
                         let tls = self.assumeIsolated { $0.tls }
-                        // Until it has its certificate, a newcomer to a secured cluster speaks to nobody else.
+                        // A node that is joining a secured cluster accepts no connections until it has its certificate.
                         guard tls != nil || self.configuration.joinToken == nil else {
                             throw ChannelError.ioOnClosedChannel
                         }
@@ -283,7 +291,9 @@ package actor ClusterNode {
         self.flushLinks()
     }
 
-    /// Ends in order: others learn that it isn't there, and what was acknowledged is on disk.
+    /// Stops the node gracefully.
+    ///
+    /// Other nodes see its connections close, and all acknowledged writes are on disk.
     package func stop() async {
         guard !self.isStopped else { return }
         self.isStopped = true
@@ -293,19 +303,21 @@ package actor ClusterNode {
         for host in self.hosts.values { host.stop() }
         self.hosts = [:]
         for link in [self.links, self.bulkLinks].flatMap(\.values) { link.close() }
-        for listener in self.listeners { try? await listener.close() }  // it may have been closed before
-        try? await self.files.shutdownGracefully()  // every write of an identity is whole or absent
+        for listener in self.listeners { try? await listener.close() }  // The listener may already be closed.
+        try? await self.files.shutdownGracefully()  // Errors can be ignored, because the identity file is written atomically.
         self.directoryLock = nil
     }
 
-    /// Ends the threads; the node must have been stopped, and isn't used any more.
+    /// Stops the node's threads.
+    ///
+    /// The node must already be stopped, and must not be used afterwards.
     package nonisolated func shutDown() async {
-        try? await self.threads.shutdownGracefully()  // only fails where it was done before
+        try? await self.threads.shutdownGracefully()  // This fails only if the threads have already been shut down.
     }
 
     // MARK: Identity
 
-    /// Notes the other nodes as they are known now, for the next start.
+    /// Stores the currently known node addresses for the next start.
     func noteIdentity() {
         var addresses = self.addresses
         addresses[self.id] = self.address

@@ -2,10 +2,11 @@ import CoreTypes
 import Credentials
 import GossipCore
 
-/// Signs the gossip that originates on this node, and removes from received gossip what its origin did not say.
+/// An authenticator that signs the gossip that originates on this node and removes unauthenticated records from
+/// received gossip.
 ///
-/// A record is authentic if its origin signed it, or if its origin is the sender, whom TLS has authenticated. The second
-/// rule admits nodes of older versions, so there is no mode in which unsigned relayed records are accepted.
+/// A record is authentic if its origin signed it, or if its origin is the sender, which TLS has authenticated. The
+/// second rule supports nodes of older versions, so no mode is needed in which unsigned relayed records are accepted.
 struct GossipAuthenticator {
     /// A received message without the parts that could not be attributed to their origin.
     struct Verdict {
@@ -22,7 +23,7 @@ struct GossipAuthenticator {
     /// The latest record about each member that was signed or verified here, because gossip repeats records.
     private var known: [NodeID: MemberRecord] = [:]
 
-    /// The most records that are cached, and the most that are read from one message.
+    /// The maximum number of records that are cached, and that are read from one message.
     private static let recordLimit = GossipConfiguration().membersLimit
 
     private(set) var validCount = 0
@@ -62,9 +63,11 @@ struct GossipAuthenticator {
 
     // MARK: Receiving
 
-    /// Returns nil if a signature is invalid, which no correct node relays.
+    /// Verifies a received message.
     ///
-    /// `isRemoved` tells whether a node has left the cluster, after which its key has no authority.
+    /// Returns nil if a signature is invalid, because no correct node relays such a record.
+    ///
+    /// `isRemoved` returns whether a node has left the cluster, after which its key is no longer trusted.
     mutating func verify(_ message: GossipMessage, isRemoved: (NodeID) -> Bool) -> Verdict? {
         var verdict = Verdict(message: message)
         verdict.message.updates = []
@@ -104,7 +107,7 @@ struct GossipAuthenticator {
 }
 
 extension MemberRecord {
-    /// Nil for an accusation without an accuser.
+    /// The content to sign, or nil for an accusation without an accuser.
     fileprivate var content: SignedContent? {
         let values = [UInt64(self.status.rawValue), self.refutation]
         return self.origin.map { SignedContent(.memberRecord, origin: $0, subject: self.id, values: values) }

@@ -1,7 +1,7 @@
 import ClusterMessages
 import GossipCore
 
-/// Gossip's messages as they go over a connection.
+/// The wire encoding of gossip messages.
 extension GossipMessage {
     var encoded: Weir_Cluster_GossipUpdate {
         var message = Weir_Cluster_GossipUpdate()
@@ -30,7 +30,7 @@ extension GossipMessage {
         return message
     }
 
-    /// Nil where the body is missing or a status isn't known.
+    /// Decodes a message, or returns nil if the body is missing or a status is unknown.
     init?(_ message: Weir_Cluster_GossipUpdate, from sender: NodeID) {
         let body: Body
         switch message.body {

@@ -1,8 +1,10 @@
 import ClusterCore
 
-/// The folder of a group's replica among those of a node: its name says whose group it is before anything in it is read.
+/// The folder in which a node stores its replica of a group.
 ///
-/// `NAME` for the groups of jobs and maps, as all versions write them, and `NAME@SERVICE` for others.
+/// The folder's name identifies the service that owns the group.
+///
+/// The name is `NAME` for the groups of jobs and maps, as in all versions, and `NAME@SERVICE` for other groups.
 struct GroupFolder: Hashable {
     let group: String
     let service: String
@@ -14,7 +16,8 @@ struct GroupFolder: Hashable {
         self.service = service
     }
 
-    /// Nil for what is no group's folder, such as one that was being made.
+    /// Parses a folder name, or returns nil if it does not belong to a group, such as a folder that was still being
+    /// created.
     init?(name: String) {
         guard !name.hasSuffix(".new") else { return nil }
         let parts = name.split(separator: Self.separator, maxSplits: 1, omittingEmptySubsequences: false).map(

@@ -2,7 +2,9 @@ import ClusterMessages
 import Environment
 import FoundationEssentials
 
-/// What a node remembers of itself, in its data directory: whole or not at all.
+/// The file in the data directory that stores a node's identity.
+///
+/// It is written atomically.
 struct IdentityFile: Sendable {
     static let name = "identity.json"
     private static let bytesLimit: Int64 = 1 << 20
@@ -12,7 +14,7 @@ struct IdentityFile: Sendable {
 
     private var path: String { "\(self.directory)/\(Self.name)" }
 
-    /// Nil where there is none yet.
+    /// Returns the stored identity, or nil if the file does not exist yet.
     func read() throws(ClusterError) -> Weir_Cluster_NodeIdentity? {
         let text: String
         do {
@@ -113,7 +115,9 @@ private struct StoredIdentity: Codable {
         self.hasLeft = identity.hasLeft ? true : nil
     }
 
-    /// An unknown field is an error: if a damaged name were ignored, the node would forget its identity.
+    /// Decodes the identity.
+    ///
+    /// An unknown field is an error, because ignoring a damaged field name would make the node forget its identity.
     init(from decoder: any Decoder) throws {
         let fields = try decoder.container(keyedBy: CodingKeys.self)
         guard try decoder.container(keyedBy: Key.self).allKeys.count == fields.allKeys.count else {

@@ -1,7 +1,7 @@
 import CoreTypes
 import RaftCore
 
-/// What a node counts, in the text format of Prometheus.
+/// The metrics of a node in the Prometheus text format.
 package struct NodeMetrics: Sendable {
     private var lines: [String] = []
 
@@ -9,7 +9,9 @@ package struct NodeMetrics: Sendable {
 
     package var text: String { self.lines.joined(separator: "\n") + "\n" }
 
-    /// Adds a figure, once for each of its labels, `name="value"`; nothing where there is no value.
+    /// Adds a metric with one sample per label set, written as `name="value"`.
+    ///
+    /// Adds nothing if there are no samples.
     package mutating func add<Value: CustomStringConvertible>(
         _ name: String,
         _ help: String,
@@ -23,7 +25,7 @@ package struct NodeMetrics: Sendable {
         }
     }
 
-    /// Adds how often something took how long, once for each of its labels.
+    /// Adds a duration histogram for each label set.
     package mutating func add(
         _ name: String,
         _ help: String,

@@ -1,40 +1,52 @@
 package import ClusterCore
 package import CoreTypes
 
-/// A service as one node has it: jobs, actors.
+/// The part of a cluster service, such as jobs or actors, that runs on one node.
 ///
-/// The node keeps the replicas of the service's groups and the connections to other nodes; the service learns what
-/// becomes of them here. Every function but ``stop()`` is called on the node's event loop, and returns at once.
+/// The node manages the replicas of the service's groups and the connections to other nodes, and notifies the service
+/// through this protocol. Every function except ``stop()`` is called on the node's event loop and must not block.
 package protocol NodeService: AnyObject, Sendable {
-    /// A group of the service has changed on this node, or its leader has, or who of its voters is up.
+    /// Called when the local state of one of the service's groups, its leader or the set of its voters that are up has
+    /// changed.
     func changed(_ group: GroupView)
 
-    /// Nobody has led a group for so long, as far as this node knows, that others may do without this node.
-    /// ``changed(_:)-(GroupView)`` comes when that is over.
+    /// Called when this node has seen no leader of a group for long enough that other nodes may take over its work.
+    /// ``changed(_:)-(GroupView)`` is called when the group has a leader again.
     func lostLeader(of group: String)
 
-    /// The connection to a node has closed or failed; if `wereSent` is false, the queued messages certainly were not sent.
+    /// Called when the connection to a node has closed or failed.
+    ///
+    /// If `wereSent` is false, the queued messages were definitely not sent.
     func lostConnection(to node: ReplicaID, wereSent: Bool)
 
-    /// The members of the cluster have changed; in ascending order.
+    /// Called when the members of the cluster have changed.
+    ///
+    /// They are in ascending order.
     func changed(_ members: [ClusterMember])
 
-    /// Another node's part of the service, or this one's, says something: see ``ClusterNode/tell(_:to:of:)``.
+    /// Called with a message from this service on any node, including this one.
+    ///
+    /// See ``ClusterNode/tell(_:to:of:)``.
     func received(_ message: [UInt8], from node: ReplicaID)
 
-    /// Whether the message just received is likely to be followed at once by another, so that polling may be worthwhile.
+    /// Whether the message just received is likely to be followed immediately by another, so that polling may be
+    /// worthwhile.
     var expectsNextMessage: Bool { get }
 
-    /// Another node's part of the service, or this one's, asks something; `answer` may be called later, on any thread.
+    /// Called with a request from this service on any node, including this one.
+    ///
+    /// The reply closure may be called later, on any thread.
     func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void)
 
-    /// Some milliseconds have passed since the last call.
+    /// Called on every tick of the node, a few milliseconds apart.
     func ticked(_ node: isolated ClusterNode)
 
-    /// Whether this node, as the leader of a group of the service, may serve a request now; otherwise the request waits.
+    /// Returns whether this node, as the leader of one of the service's groups, may serve a request now.
+    ///
+    /// Otherwise the request waits.
     func admits(_ request: GroupRequest, at now: Int64) -> Bool
 
-    /// Adds what the service counts.
+    /// Adds the service's metrics.
     func count(into metrics: inout NodeMetrics)
 
     /// Ends the service's work before the node shuts down. It may block, so it is not called on the event loop.
@@ -55,16 +67,16 @@ extension NodeService {
     package func stop() {}
 }
 
-/// A group as one of its replicas knows it.
+/// One replica's view of a group.
 package struct GroupView: Sendable {
     package let name: String
 
-    /// What the log was applied to: of the type that the service's ``ServiceKind`` names.
+    /// The state machine, of the type that the service's ``ServiceKind`` names.
     ///
-    /// Whoever keeps it makes the replica copy what it changes.
+    /// Retaining it forces the replica to copy whatever it changes.
     package let state: any StateMachine
 
-    /// The node whose replica it is.
+    /// The node that hosts the replica.
     package let itself: ReplicaID
 
     /// Whether this node leads the group.
@@ -76,7 +88,9 @@ package struct GroupView: Sendable {
     /// The nodes that have a vote in the group, including those that are down.
     package let allVoters: [ReplicaID]
 
-    /// Another one whenever the cluster has taken this node for down; nil while it does.
+    /// The incarnation of this node, which changes each time the cluster declares the node down.
+    ///
+    /// It is nil while the node is not up.
     package let life: UInt64?
 }
 
@@ -84,12 +98,14 @@ package struct GroupView: Sendable {
 package struct ClusterMember: Hashable, Sendable {
     package let id: ReplicaID
 
-    /// By which others reach it; ``host`` is its first part.
+    /// The address at which other nodes reach the member.
+    ///
+    /// ``host`` is its host part.
     package let address: String
     package let host: String
     package let roles: NodeRoles
     package let labels: NodeLabels
 
-    /// Whether it is up and answers.
+    /// Whether the member is up and reachable.
     package let isPresent: Bool
 }

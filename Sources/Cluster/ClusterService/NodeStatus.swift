@@ -3,32 +3,32 @@ import ClusterMessages
 import CoreTypes
 import RaftCore
 
-/// The cluster as one of its nodes sees it; also the JSON of `/v1/nodes`.
+/// The state of the cluster as one node sees it, which is also the JSON response of `/v1/nodes`.
 package struct NodeStatus: Codable, Hashable, Sendable {
     package struct Node: Codable, Hashable, Sendable {
         package var id: UInt32
         package var address: String
         package var http: String
 
-        /// `up`, `down` or `leaving`: what the voters decided.
+        /// The status that the voters have committed: `up`, `down` or `leaving`.
         package var status: String
 
-        /// Whether it answered the node that was asked.
+        /// Whether the queried node can reach this node.
         package var answers: Bool
         package var votes: Bool
         package var leads: Bool
 
-        /// Whether it runs worker processes of jobs.
+        /// Whether the node runs worker processes for jobs.
         package var works: Bool
 
-        /// `NAME=VALUE` of each; nil where it has none, or an older version answers.
+        /// The labels as `NAME=VALUE` strings, or nil if there are none or the queried node runs an older version.
         package var labels: [String]?
     }
 
     package struct Group: Codable, Hashable, Sendable {
         package var name: String
 
-        /// Nil where the node that was asked knows none.
+        /// The leader of the group, or nil if the queried node does not know one.
         package var leader: UInt32?
         package var term: UInt64
         package var voters: [UInt32]
@@ -38,20 +38,20 @@ package struct NodeStatus: Codable, Hashable, Sendable {
 
     package var cluster: String
 
-    /// What its founder called it; nil where nobody did.
+    /// The name given to the cluster when it was created, or nil if it has none.
     package var name: String?
 
-    /// The node that was asked.
+    /// The number of the queried node.
     package var node: UInt32
     package var nodes: [Node]
 
-    /// Those that the node has a replica of.
+    /// The groups of which the queried node has a replica.
     package var groups: [Group]
 
-    /// What keeps the node that was asked from taking part; nil where nothing does.
+    /// The problem that keeps the queried node from participating in the cluster, or nil if there is none.
     package var problem: String?
 
-    /// Of a process that is all of its cluster, and that nobody reaches.
+    /// The status of a standalone process, which is the only node of its cluster and accepts no connections.
     package static let ofOne = NodeStatus(
         cluster: "",
         node: 1,

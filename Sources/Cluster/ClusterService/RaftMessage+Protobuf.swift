@@ -3,7 +3,7 @@ import CoreTypes
 import FoundationEssentials
 import RaftCore
 
-/// Raft's messages as they go over a connection.
+/// The wire encoding of Raft messages.
 extension RaftMessage {
     func encoded(group: String) -> Weir_Cluster_RaftMessage {
         var message = Weir_Cluster_RaftMessage()
@@ -95,10 +95,12 @@ extension RaftMessage {
 
     // MARK: Decoding
 
-    /// A term that no cluster reaches: behind one near the largest number, nobody could campaign any more.
+    /// The highest term that is accepted, which no real cluster reaches.
+    ///
+    /// A term near the maximum integer would prevent further elections.
     private static let termLimit: UInt64 = 1 << 60
 
-    /// Nil for what no replica sends: a number out of range, a body that is missing.
+    /// Decodes a message, or returns nil if a number is out of range or the body is missing.
     init?(_ message: Weir_Cluster_RaftMessage) {
         guard message.term <= Self.termLimit else { return nil }
         guard let body = message.body.flatMap({ Self.decoded($0) }) else { return nil }
@@ -152,7 +154,8 @@ extension RaftMessage {
         }
     }
 
-    /// The entries follow each other from `previous` on: the core relies on it.
+    /// Decodes an append request, and checks that its entries are consecutive from `previous`, which the Raft core
+    /// relies on.
     private static func decoded(_ request: Weir_Cluster_RaftMessage.Append) -> Body? {
         let previous = LogPosition(request.previous)
         var entries: [LogEntry] = []
@@ -196,7 +199,8 @@ extension RaftMessage {
 // MARK: Parts of messages
 
 extension LogIndex {
-    /// One that no log reaches is taken for the largest that can be reckoned with.
+    /// Creates an index from a received number, clamped to a value that no log reaches so that arithmetic cannot
+    /// overflow.
     init(received rawValue: UInt64) {
         self.init(rawValue: min(rawValue, 1 << 60))
     }

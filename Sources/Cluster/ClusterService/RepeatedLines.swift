@@ -1,7 +1,7 @@
 import Platform
 import Synchronization
 
-/// Lets a line through to the log that wasn't there for a while, and counts the others.
+/// A log filter that suppresses lines that were written recently and counts the repetitions.
 ///
 /// Isolation: any thread.
 final class RepeatedLines: Sendable {
@@ -21,7 +21,9 @@ final class RepeatedLines: Sendable {
         self.next = next
     }
 
-    /// `kind` is what lines have in common that count as one; nil: their text.
+    /// Writes a line unless it is a repetition.
+    ///
+    /// Lines with the same `kind`, which defaults to the text, are treated as identical.
     func write(_ text: String, as kind: String? = nil) {
         let now = self.clock.now
         let kind = kind ?? text

@@ -5,30 +5,33 @@ import Platform
 import RaftCore
 import RaftStorage
 
-/// Runs one replica: steps its core, performs what concerns disk and state machine, and hands the rest on.
+/// The driver of one replica, which steps the Raft core, performs its storage and state machine effects, and returns
+/// the other effects to the node.
 ///
-/// Isolation: the event loop of its node, which is never held up: the disk has a thread of its own.
+/// Isolation: the event loop of its node, which never blocks because storage has its own thread.
 final class ReplicaHost {
-    /// What the node must see to.
+    /// An effect that the node must handle.
     enum Output {
         case send(RaftMessage)
         case finished(ProposalID, ProposalOutcome, result: [UInt8])
         case serve([ReadID])
         case refused([ReadID], leader: ReplicaID?)
-        /// Something was applied, or a snapshot took the place of the state.
+        /// Entries were applied, or a snapshot replaced the state.
         case changed
         case opened
         case becameLeader(Term)
         case steppedDown(Term)
-        /// Nothing came from the leader for so many milliseconds: it asks whether the others miss it too.
+        /// The leader has been silent for `silence` milliseconds, and the replica has started a pre-vote.
         case missesLeader(ReplicaID, silence: Int64)
-        /// It is over: opened anew after a while, or, where it is inconsistent, never.
+        /// The replica has stopped.
+        ///
+        /// It is reopened after a delay if `mayRestart` is true, which is never the case for an inconsistent replica.
         case failed(String, mayRestart: Bool)
     }
 
     let group: String
 
-    /// Whose group it is; nil for the directory's.
+    /// The service that owns the group, or nil for the metadata group.
     let service: String?
     let id: ReplicaID
     private var configuration: RaftConfiguration
@@ -36,26 +39,26 @@ final class ReplicaHost {
     private var thread: PinnedThreads?
     private(set) var machine: any StateMachine
 
-    /// Nil until the disk was read, and when it failed.
+    /// The Raft core, which is nil until storage has been read and after a failure.
     private(set) var replica: RaftReplica?
     private let seed: UInt64
 
-    /// Milliseconds by which a silent leader is waited for longer while it is connected.
+    /// The additional time in milliseconds to wait for a silent leader while its connection is open.
     ///
-    /// Where more threads want to run than there are processors, its loop or this one may wait for more than 100 of them. A process
-    /// that has ended is known by its connections.
+    /// On an overloaded machine, either node's event loop may be delayed by more than 100 ms. A process that has ended
+    /// is detected by its closed connections.
     private static let silenceGrace: Int64 = 450
 
-    /// How long the log's disk took for what it was given at a time.
+    /// The durations of the batched log writes.
     private(set) var writeTimes = DurationHistogram()
 
-    /// When it knew a leader last.
+    /// The last time at which the replica knew a leader.
     private(set) var ledAt: Int64
 
-    /// Whether the group's service was told that nobody leads it.
+    /// Whether the group's service has been notified that the group has no leader.
     var isCutOff = false
 
-    /// What proposers are told, by index; kept only while a batch is being applied.
+    /// The replies for proposers by log index, which are kept only while a batch is being applied.
     private var results: [LogIndex: [UInt8]] = [:]
 
     /// Starts the thread that opens the storage; `report` may be called from any thread.
@@ -90,14 +93,14 @@ final class ReplicaHost {
         }
     }
 
-    /// Waits until the disk's thread has ended: what was given to it before is written.
+    /// Stops the replica, and waits until the storage thread has finished the writes already submitted and has exited.
     func stop() {
         self.storage.submit(.stop)
         self.replica = nil
         self.thread = nil
     }
 
-    /// Takes its leader for lost as soon as whoever made the group has chosen.
+    /// Applies the election timeout and heartbeat interval that the group's creator chose.
     func use(_ times: GroupTimes) {
         var configuration = self.configuration
         configuration.electionTimeout = Int64(times.electionTimeout)
@@ -158,7 +161,7 @@ final class ReplicaHost {
         }
     }
 
-    /// Whoever waits for this replica is told that it's over.
+    /// Stops the replica after a failure, and fails all requests that are waiting for it.
     private func end(_ reason: String, mayRestart: Bool) -> [Output] {
         let outputs = self.step(.storageFailed)
         self.replica = nil

@@ -7,10 +7,11 @@ import RaftStorage
 import Synchronization
 import WireFormat
 
-/// The disk of one replica, on a thread of its own: what the core asks of storage, in order, and what became of it.
+/// The storage of one replica, which executes the Raft core's requests in order on a dedicated thread and reports the
+/// results.
 ///
-/// All log writes that wait become durable together. A snapshot is written between them, part by part, so that it holds up
-/// none.
+/// All pending log writes become durable together. Snapshots are written part by part between log writes, so that they
+/// delay none.
 final class ReplicaStorage: Sendable {
     enum Request: Sendable {
         case write(LogWrite)
@@ -23,16 +24,18 @@ final class ReplicaStorage: Sendable {
     }
 
     enum Event: Sendable {
-        /// What there was to begin with, and the state that belongs to it.
+        /// Storage was opened, with the recovered Raft state and the matching state machine.
         case opened(RecoveredState, any StateMachine)
-        /// `took`: Until the disk had what was written together.
+        /// Writes have become durable.
+        ///
+        /// `took` is the duration of the whole batch.
         case stored(through: WriteID, took: Duration)
         case snapshotSaved(SnapshotMetadata)
         case snapshotFailed
         case snapshotInstalled(SnapshotMetadata, any StateMachine)
         case snapshotRejected
         case chunkRead(RaftMessage)
-        /// The thread has ended; nothing that waited was done.
+        /// The thread has exited without executing the pending requests.
         case failed(RaftStorageError)
         case stopped
     }
@@ -45,9 +48,9 @@ final class ReplicaStorage: Sendable {
         self.wakeup.signal()
     }
 
-    /// Opens the storage and serves requests until it is stopped or fails; reports the end as the last event.
+    /// Opens the storage and serves requests until it is stopped or fails, which it reports as the last event.
     ///
-    /// `founding` is written first where there is nothing yet.
+    /// If the storage does not exist yet, it is initialised with `founding`.
     func run(
         disk: any Disk,
         directory: String,
@@ -64,7 +67,9 @@ final class ReplicaStorage: Sendable {
         }
     }
 
-    /// False once it was asked to stop.
+    /// Serves the pending requests, or waits for some.
+    ///
+    /// Returns false after a stop request.
     private func serve(_ worker: inout StorageWorker) throws(RaftStorageError) -> Bool {
         let requests = self.waiting.withLock { waiting in
             defer { waiting = [] }
@@ -79,11 +84,11 @@ final class ReplicaStorage: Sendable {
         return try worker.perform(requests)
     }
 
-    /// After so long without anything to do, it is noted how far the log goes.
+    /// The idle time in milliseconds after which the end of the log is recorded.
     private static let idleMilliseconds: Int64 = 1_000
 }
 
-/// What the thread of a ``ReplicaStorage`` works with.
+/// The state of the thread of a ``ReplicaStorage``.
 private struct StorageWorker {
     private let store: RaftLogStore
     private let clock = SystemMonotonicClock()
@@ -93,16 +98,20 @@ private struct StorageWorker {
     /// A snapshot of this replica's own state that is being written.
     private var saving: (writer: SnapshotFile.Writer, metadata: SnapshotMetadata, machine: any StateMachine, part: Int)?
 
-    /// One that a leader sends, and the index it holds everything through.
+    /// The snapshot that is being received from the leader, and the last log index that it covers.
     private var receiving: (writer: SnapshotFile.Writer, index: LogIndex)?
 
-    /// What was read and written of the log since its memory was given back.
+    /// The number of log bytes read and written since free memory was last returned to the kernel.
     private var heldBytes: Int
 
-    /// From so much on: looking for what is free takes time, and what isn't given back is used again.
+    /// The value of `heldBytes` at which free memory is returned to the kernel.
+    ///
+    /// Finding free memory takes time, and memory that is not returned is reused.
     private static let returnedBytes = 32 << 20
 
-    /// Parts of a state are framed: whatever is longer wasn't written by this.
+    /// The maximum length of a snapshot part.
+    ///
+    /// A longer length prefix means that the snapshot is damaged.
     private static let partBytesLimit = 1 << 30
 
     init(
@@ -126,7 +135,7 @@ private struct StorageWorker {
         report(.opened(state, machine))
     }
 
-    /// Makes the storage of a new replica beside its place, and then gives it its name: it is there as a whole or not at all.
+    /// Creates the storage of a new replica atomically, by writing a temporary directory and renaming it.
     private static func found(
         _ founding: RecoveredState,
         _ disk: any Disk,
@@ -154,7 +163,7 @@ private struct StorageWorker {
         }
     }
 
-    /// What the log's files take.
+    /// Returns the total size of the log files.
     private static func logByteCount(_ disk: any Disk, _ directory: String) throws(RaftStorageError) -> Int {
         do {
             var count = 0
@@ -172,7 +181,9 @@ private struct StorageWorker {
         return (String(path[..<slash]), String(path[path.index(after: slash)...]))
     }
 
-    /// False once a stop is among the requests: what comes before it is done.
+    /// Executes requests in order.
+    ///
+    /// Returns false at a stop request, after completing the requests before it.
     mutating func perform(_ requests: [ReplicaStorage.Request]) throws(RaftStorageError) -> Bool {
         var writes: [LogWrite] = []
         for request in requests {
@@ -214,7 +225,9 @@ private struct StorageWorker {
         self.report(.stored(through: last.id, took: self.clock.now - begin))
     }
 
-    /// For when there was nothing to do for a while.
+    /// Records the end of the log.
+    ///
+    /// This is called when the replica has been idle for a while.
     func noteEnd() throws(RaftStorageError) {
         do { try self.store.noteEnd() } catch { throw .disk(error) }
     }
@@ -222,15 +235,16 @@ private struct StorageWorker {
     // MARK: Saving
 
     private mutating func beginSaving(_ metadata: SnapshotMetadata, _ machine: any StateMachine) {
-        // There is one draft: what a leader sends is the newer one, unless the log got further and it was never finished.
+        // Only one snapshot can be in progress. The leader's is newer, unless its transfer was abandoned and the log
+        // has passed it.
         if let receiving, receiving.index <= metadata.position.index { self.receiving = nil }
-        guard self.receiving == nil, let writer = try? self.store.makeSnapshot() else {  // the log still has everything
+        guard self.receiving == nil, let writer = try? self.store.makeSnapshot() else {  // Skipping the snapshot is safe, because the log still has all entries.
             return self.report(.snapshotFailed)
         }
         self.saving = (writer, metadata, machine, 0)
     }
 
-    /// Writes the next part; true if there was something to do.
+    /// Writes the next part of the snapshot in progress, and returns whether there was one.
     mutating func goOnWithSnapshot() throws(RaftStorageError) -> Bool {
         guard var saving = self.saving else { return false }
         do {
@@ -262,7 +276,7 @@ private struct StorageWorker {
                 self.saving = nil
                 self.report(.snapshotFailed)
             }
-            // Without a writer the installation is refused, and the leader asked again.
+            // Without a writer, the installation is rejected and the leader sends the snapshot again.
             let index = chunk.snapshot.position.index
             self.receiving = (try? self.store.makeSnapshot()).map { ($0, index) }
         }
@@ -286,7 +300,10 @@ private struct StorageWorker {
         }
     }
 
-    /// A damaged snapshot ends this storage: when it is opened again, the damage is found, and what is missing fetched.
+    /// Reads a snapshot chunk for a follower.
+    ///
+    /// A damaged snapshot stops the storage. When it is reopened, the damage is detected and the missing data is
+    /// fetched.
     private func read(_ order: SnapshotChunkOrder) throws(RaftStorageError) {
         guard let snapshot = self.store.snapshot, snapshot.metadata.position == order.snapshot.position else { return }
         self.report(.chunkRead(order.message(with: try snapshot.read(at: order.offset, count: order.byteCount))))

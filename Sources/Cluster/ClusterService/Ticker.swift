@@ -2,7 +2,8 @@ import Environment
 import NIOCore
 import Platform
 
-/// Calls a node at a steady pace, and knows how late that was: heartbeats and answers are late by as much.
+/// A periodic timer for a node that measures how late each tick is, because heartbeats and replies are delayed by the
+/// same amount.
 ///
 /// Isolation: the event loop of its node.
 final class Ticker {
@@ -12,18 +13,20 @@ final class Ticker {
     private var task: RepeatedTask?
     private var plannedAt: Duration?
 
-    /// How much later than planned each tick came.
+    /// The delays of the ticks relative to their schedule.
     private(set) var delays = DurationHistogram()
 
-    /// The newest ticks: how late they were, and how long the thread worked since the one before.
+    /// The most recent ticks, each with its delay and the CPU time that the thread used since the previous tick.
     private var newest: [(delay: Duration, worked: Duration)] = []
     private var oldest = 0
     private var workedBefore = Duration.zero
 
-    /// Ticks that ``worst`` looks back on: about a second of them.
+    /// The number of ticks that ``worst`` considers, which covers about one second.
     private static let newestCount = 100
 
-    /// From now on `tick` is called on the loop, and calls ``began()`` first and ``ended()`` last.
+    /// Starts calling `tick` on the event loop.
+    ///
+    /// `tick` must call ``began()`` first and ``ended()`` last.
     init(on loop: any EventLoop, everyMilliseconds interval: Int64, tick: @escaping @Sendable () -> Void) {
         self.interval = .milliseconds(interval)
         self.task = loop.scheduleRepeatedTask(
@@ -47,9 +50,13 @@ final class Ticker {
         }
     }
 
-    /// The next tick is due an interval later.
+    /// Records the end of a tick.
+    ///
+    /// The next tick is due one interval later.
     func ended() { self.plannedAt = self.clock.now + self.interval }
 
-    /// The latest tick of about a second, and how long the thread worked before it: where it hardly did, it waited for a processor.
+    /// The largest tick delay in about the last second, and the CPU time that the thread used before that tick.
+    ///
+    /// A small CPU time means that the thread was waiting for a processor.
     var worst: (delay: Duration, worked: Duration) { self.newest.max { $0.delay < $1.delay } ?? (.zero, .zero) }
 }

@@ -1,18 +1,18 @@
 package import CoreTypes
 
-/// The certificate of a cluster's authority: all that is needed to tell the cluster's nodes from others.
+/// The certificate of a cluster's certificate authority, which is all that is needed to recognise the cluster's nodes.
 package struct AuthorityCertificate: Hashable, Sendable {
-    /// X.509 in DER.
+    /// The DER-encoded X.509 certificate.
     package let bytes: [UInt8]
     package let cluster: ClusterID
 
-    /// What join tokens carry.
+    /// The fingerprint of the certificate, which join tokens carry.
     package let fingerprint: Digest
     let key: PublicKey
 
-    /// Reads a certificate, which must be an authority's and signed by itself.
+    /// Parses a certificate, which must be a self-signed authority certificate.
     ///
-    /// That it is the right one can only be told by its ``fingerprint``, or by where it comes from.
+    /// Only its ``fingerprint`` or its source shows whether it is the right authority.
     package init(bytes: [UInt8]) throws(CertificateError) {
         guard let content = CertificateContent(reading: bytes) else { throw .unreadable }
         let prefix = "weir://"
@@ -25,9 +25,9 @@ package struct AuthorityCertificate: Hashable, Sendable {
         self.key = content.key
     }
 
-    /// Reads a certificate that somebody presents as that of a node of this cluster.
+    /// Parses and verifies a certificate that a peer presents as a node of this cluster.
     ///
-    /// `time`: Milliseconds since 1970.
+    /// `time` is in milliseconds since 1970.
     package func verify(_ bytes: [UInt8], at time: Int64) throws(CertificateError) -> NodeCertificate {
         let certificate = try self.read(bytes)
         let (identity, validity) = (certificate.identity, certificate.validity)
@@ -40,7 +40,7 @@ package struct AuthorityCertificate: Hashable, Sendable {
         return certificate
     }
 
-    /// The same for one that may have expired.
+    /// Parses and verifies a node's certificate without checking its validity period.
     func read(_ bytes: [UInt8]) throws(CertificateError) -> NodeCertificate {
         guard let content = CertificateContent(reading: bytes) else { throw .unreadable }
         guard CertificateContent.isIssued(bytes, by: self.key) else { throw .otherAuthority }
@@ -50,48 +50,55 @@ package struct AuthorityCertificate: Hashable, Sendable {
     }
 }
 
-/// The certificate of a node, as ``AuthorityCertificate/verify(_:at:)`` found it valid.
+/// The certificate of a node, as verified by ``AuthorityCertificate/verify(_:at:)``.
 package struct NodeCertificate: Hashable, Sendable {
-    /// X.509 in DER.
+    /// The DER-encoded X.509 certificate.
     package let bytes: [UInt8]
     package let identity: NodeIdentity
 
-    /// Verifies what the node signs.
+    /// The public key that verifies the node's signatures.
     package let key: PublicKey
 
-    /// Milliseconds since 1970.
+    /// The validity period in milliseconds since 1970.
     package let validity: ClosedRange<Int64>
 
-    /// Whether it is time for another one: half of its time is over, so that a cluster may be off for the other half.
+    /// Returns whether half of the validity period has passed.
+    ///
+    /// Renewing then allows a cluster to be offline for the other half.
     package func isRenewalDue(at time: Int64) -> Bool {
         time >= self.validity.lowerBound + (self.validity.upperBound - self.validity.lowerBound) / 2
     }
 }
 
-/// Who decides which nodes belong to a cluster: the holder of its key.
+/// A cluster's certificate authority, with the private key that decides which nodes belong to the cluster.
 package struct Authority: Sendable {
     package let certificate: AuthorityCertificate
     package let key: PrivateKey
 
-    /// As long as a cluster lives: there is no way yet to replace an authority.
+    /// The validity of an authority in days.
+    ///
+    /// It must outlast the cluster, because an authority cannot be replaced yet.
     private static let authorityDays: Int64 = 36_500
 
-    /// Long enough for a cluster that is off for months; short enough that a lost disk isn't a danger for ever.
+    /// The validity of a node certificate in days.
+    ///
+    /// It is long enough for a cluster that is offline for months, and short enough that a lost disk does not remain a
+    /// risk forever.
     private static let nodeDays: Int64 = 365
 
-    /// How far behind the authority's the clock of a node may be that judges a certificate made just now.
+    /// The number of days by which a node's clock may lag the authority's and still accept a new certificate.
     private static let clockDifferenceDays: Int64 = 1
 
-    /// Nil unless the key is the certificate's.
+    /// Creates an authority, or returns nil if the key does not match the certificate.
     package init?(certificate: AuthorityCertificate, key: PrivateKey) {
         guard certificate.key == key.publicKey else { return nil }
         self.certificate = certificate
         self.key = key
     }
 
-    /// The authority of a new cluster.
+    /// Creates the authority of a new cluster.
     ///
-    /// `time`: Milliseconds since 1970.
+    /// `time` is in milliseconds since 1970.
     package static func make(at time: Int64) throws(CertificateError) -> Authority {
         let key = PrivateKey.random()
         let name = NodeIdentity.uri(of: .random())
@@ -102,7 +109,8 @@ package struct Authority: Sendable {
         return authority
     }
 
-    /// Makes the certificate of a node that was found to deserve one: for the first node, or instead of one that ends.
+    /// Issues a certificate to a node that is already trusted, such as the first node or one whose certificate is
+    /// expiring.
     package func certify(
         _ key: PublicKey,
         as id: ReplicaID,
@@ -116,7 +124,9 @@ package struct Authority: Sendable {
         return try self.certificate.verify(bytes, at: time)
     }
 
-    /// Makes the certificate that a newcomer asks for, whose join token was redeemed.
+    /// Issues the certificate that a joining node requests.
+    ///
+    /// Its join token must already have been redeemed.
     package func certify(
         _ request: CertificateRequest,
         as id: ReplicaID,
@@ -126,7 +136,7 @@ package struct Authority: Sendable {
         return try self.certify(request.key, as: id, name: request.name, at: time)
     }
 
-    /// Makes the next certificate of a node whose present one is valid: the same key and identity, for another year.
+    /// Renews a valid certificate for another year, with the same key and identity.
     package func renew(_ certificate: NodeCertificate, at time: Int64) throws(CertificateError) -> NodeCertificate {
         let present = try self.certificate.verify(certificate.bytes, at: time)
         return try self.certify(present.key, as: present.identity.id, name: present.identity.name, at: time)

@@ -1,14 +1,16 @@
 internal import CCrypto
 
-/// What stands in a certificate, before anybody has judged it.
+/// The unverified contents of a certificate.
 struct CertificateContent: Hashable, Sendable {
-    /// Those of Weir have about 400 bytes; nothing longer is looked at.
+    /// The maximum size of a certificate that is parsed.
+    ///
+    /// Weir's certificates have about 400 bytes.
     static let byteLimit = 2_048
 
     let key: PublicKey
-    /// The one URI that names its owner.
+    /// The single URI that names the certificate's owner.
     let name: String
-    /// Milliseconds since 1970; to the second.
+    /// The validity period in milliseconds since 1970, with a resolution of one second.
     let validity: ClosedRange<Int64>
     let isAuthority: Bool
 
@@ -20,7 +22,7 @@ struct CertificateContent: Hashable, Sendable {
         self.isAuthority = isAuthority
     }
 
-    /// Nil unless all of the bytes are one certificate with an Ed25519 key and a URI.
+    /// Parses a certificate, or returns nil unless the bytes are exactly one certificate with an Ed25519 key and a URI.
     init?(reading bytes: [UInt8]) {
         var content = weir_certificate()
         guard bytes.count <= Self.byteLimit, unsafe weir_read_certificate(bytes, bytes.count, &content) == 1,

@@ -1,17 +1,17 @@
-/// Why a certificate, or a request for one, isn't good enough.
+/// An error in verifying a certificate or a certificate request.
 package enum CertificateError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The bytes aren't a certificate as Weir makes them.
+    /// The bytes are not a certificate in the form that Weir issues.
     case unreadable
     case notAnAuthority
-    /// Signed by somebody else than the cluster's authority.
+    /// The certificate was not signed by the cluster's authority.
     case otherAuthority
-    /// From the cluster's authority, but no node's.
+    /// The certificate was signed by the cluster's authority but does not name a node.
     case notANode
     case notYetValid(NodeIdentity, forSeconds: Int64)
     case expired(NodeIdentity, sinceSeconds: Int64)
-    /// Whoever asks doesn't have the key, or means another cluster.
+    /// The requester does not have the private key, or signed the request for another cluster.
     case requestNotSigned
-    /// It belongs to another private key than the one that is there.
+    /// The certificate does not match the node's private key.
     case otherKey
 
     package var description: String {
@@ -39,7 +39,7 @@ package enum CertificateError: Error, Hashable, Sendable, CustomStringConvertibl
         }
     }
 
-    /// Days where there are some, otherwise hours or seconds.
+    /// Formats a duration in days, hours or seconds, depending on its length.
     private static func text(_ seconds: Int64) -> String {
         if seconds >= 2 * 86_400 { return "\(seconds / 86_400) days" }
         return seconds >= 2 * 3_600 ? "\(seconds / 3_600) hours" : "\(seconds) seconds"

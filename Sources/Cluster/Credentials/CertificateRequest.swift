@@ -1,4 +1,4 @@
-/// What a newcomer asks the authority to certify.
+/// A joining node's request for a certificate.
 ///
 /// | offset | bytes | field                                           |
 /// | -----: | ----: | ----------------------------------------------- |
@@ -16,14 +16,14 @@ package struct CertificateRequest: Hashable, Sendable {
     private static let version: UInt8 = 1
     private static let headerBytes = 1 + PublicKey.byteCount + PublicKey.signatureByteCount
 
-    /// A request of the owner of `key` to the authority with this fingerprint.
+    /// Creates a request from the owner of `key` to the authority with the given fingerprint.
     package init(name: NodeName, key: PrivateKey, authority: Digest) {
         self.key = key.publicKey
         self.name = name
         self.signature = key.sign(Self.fields(name: name, authority: authority))
     }
 
-    /// Nil for bytes that are no request.
+    /// Parses a request, or returns nil if the bytes are malformed.
     package init?(bytes: [UInt8]) {
         guard bytes.count > Self.headerBytes, bytes.count <= Self.headerBytes + NodeName.byteLimit,
             bytes[0] == Self.version, let key = PublicKey(bytes: bytes[1..<(1 + PublicKey.byteCount)]),
@@ -36,7 +36,7 @@ package struct CertificateRequest: Hashable, Sendable {
 
     package var bytes: [UInt8] { [Self.version] + self.key.bytes + self.signature + Array(self.name.text.utf8) }
 
-    /// Whether whoever asks has the key, and means this authority.
+    /// Returns whether the requester has the private key and signed the request for this authority.
     func isSigned(for authority: Digest) -> Bool {
         self.key.verifies(self.signature, of: Self.fields(name: self.name, authority: authority))
     }

@@ -2,35 +2,36 @@ internal import CoreTypes
 package import Environment
 internal import Platform
 
-/// The keys and certificates of a node, in the folder `credentials` of its data directory.
+/// The keys and certificates of a node, stored in the `credentials` folder of its data directory.
 ///
-/// | file | what | mode |
+/// | file | contents | mode |
 /// | --- | --- | --- |
 /// | `node-key.der` | the node's private key, PKCS #8 | 0600 |
 /// | `authority.der` | the certificate of the cluster's authority | 0600 |
-/// | `node.der` | the node's certificate; written last, so that where it is, all is | 0600 |
+/// | `node.der` | the node's certificate; written last, so its presence means that the set is complete | 0600 |
 /// | `authority-key.der` | the authority's private key, on nodes that admit others | 0600 |
-/// | `incarnation` | how often the node was started | 0600 |
-/// | `join-tokens` | digests of tokens that may be redeemed | 0600 |
+/// | `incarnation` | the number of times that the node has started | 0600 |
+/// | `join-tokens` | the digests of the tokens that may be redeemed | 0600 |
 ///
-/// Every call may block, and takes a lock that other processes respect: `weir cluster token` beside a running node, say.
+/// Every call may block, and takes a lock that is shared with other processes, such as `weir cluster token` while a
+/// node is running.
 package struct CredentialsStore: Sendable {
     package let directory: String
 
-    /// Larger than any of the files but that of the tokens.
+    /// The maximum size of every file except the token file.
     private static let byteLimit = 4_096
 
-    /// `dataDirectory`: That of the node.
+    /// Creates the store for a node's data directory.
     package init(dataDirectory: String) {
         self.directory = "\(dataDirectory)/credentials"
     }
 
-    // MARK: Being a node
+    // MARK: Loading
 
-    /// The credentials of this node; nil where it has none yet.
+    /// Returns this node's credentials, or nil if it has none yet.
     ///
-    /// A node with the authority's key renews its own certificate here, also one that has expired. Times are milliseconds
-    /// since 1970.
+    /// A node that has the authority's key renews its own certificate here if that is due, even after it has expired.
+    /// Times are in milliseconds since 1970.
     package func load(at time: Int64) throws(CredentialsError) -> NodeCredentials? {
         guard let bytes = try self.read("node.der") else { return nil }
         guard let authority = try self.authorityCertificate(), let key = try self.key("node-key.der") else {
@@ -49,7 +50,8 @@ package struct CredentialsStore: Sendable {
         }
     }
 
-    /// The authority of the cluster, where this node has its key; others let nobody join.
+    /// Returns the cluster's authority, or nil if this node does not have its key and therefore cannot admit other
+    /// nodes.
     package func loadAuthority() throws(CredentialsError) -> Authority? {
         guard let key = try self.key("authority-key.der") else { return nil }
         guard let certificate = try self.authorityCertificate(),
@@ -58,7 +60,7 @@ package struct CredentialsStore: Sendable {
         return authority
     }
 
-    /// The number of this run of the node's process, greater than that of each before.
+    /// Increments and returns the node's incarnation number, which is greater than that of every earlier run.
     package func beginIncarnation() throws(CredentialsError) -> UInt64 {
         try self.locked { () throws(CredentialsError) in
             let text = try self.read("incarnation").map { String(decoding: $0, as: UTF8.self) } ?? "0"
@@ -68,9 +70,9 @@ package struct CredentialsStore: Sendable {
         }
     }
 
-    // MARK: Becoming one
+    // MARK: Creating and joining a cluster
 
-    /// Makes a cluster whose first node this is.
+    /// Creates the credentials of a new cluster with this node as its first node.
     package func createCluster(name: NodeName, at time: Int64) throws(CredentialsError) -> NodeCredentials {
         try self.locked { () throws(CredentialsError) in
             guard try self.read("node.der") == nil else { throw .alreadyMember(directory: self.directory) }
@@ -85,9 +87,10 @@ package struct CredentialsStore: Sendable {
         }
     }
 
-    /// The key with which this machine asks to join: the same one after a crash, as the cluster may have answered it already.
+    /// Returns the key for this node's join request.
     ///
-    /// A node whose certificate has expired joins again with the key that it has.
+    /// The key stays the same after a crash, because the cluster may already have issued a certificate for it. A node
+    /// whose certificate has expired rejoins with its existing key.
     package func joiningKey(at time: Int64) throws(CredentialsError) -> PrivateKey {
         try self.locked { () throws(CredentialsError) in
             guard try self.hasExpired(at: time) else { throw .alreadyMember(directory: self.directory) }
@@ -98,7 +101,7 @@ package struct CredentialsStore: Sendable {
         }
     }
 
-    /// Keeps what the cluster answered to a request that was made with ``joiningKey(at:)``.
+    /// Stores the certificates that the cluster returned for a request made with ``joiningKey(at:)``.
     package func join(
         _ token: JoinToken,
         authority: [UInt8],
@@ -115,7 +118,7 @@ package struct CredentialsStore: Sendable {
         }
     }
 
-    /// Replaces the node's certificate by the one that the authority made of it.
+    /// Replaces the node's certificate with its renewal from the authority.
     package func renew(_ certificate: [UInt8], at time: Int64) throws(CredentialsError) -> NodeCredentials {
         try self.locked { () throws(CredentialsError) in
             guard let authority = try self.authorityCertificate(), let key = try self.key("node-key.der") else {
@@ -127,7 +130,9 @@ package struct CredentialsStore: Sendable {
 
     // MARK: Tokens
 
-    /// Changes the tokens that may be redeemed; where `change` throws, they stay as they were.
+    /// Modifies the set of redeemable tokens.
+    ///
+    /// If `change` throws, the set is unchanged.
     package func changeTokens<Result>(
         _ change: (inout JoinTokens) throws(JoinRefusal) -> Result
     ) throws(CredentialsError) -> Result {
@@ -154,7 +159,7 @@ package struct CredentialsStore: Sendable {
 // MARK: - Files
 
 extension CredentialsStore {
-    /// Writes all that a node needs, its certificate last.
+    /// Writes all of a node's credentials, with its certificate last.
     private func save(
         _ authority: AuthorityCertificate,
         certificate: [UInt8],
@@ -170,7 +175,7 @@ extension CredentialsStore {
         return credentials
     }
 
-    /// Whether there is no certificate of this node, or one whose time is over.
+    /// Returns whether this node's certificate is missing or has expired.
     private func hasExpired(at time: Int64) throws(CredentialsError) -> Bool {
         guard let bytes = try self.read("node.der") else { return true }
         guard let authority = try self.authorityCertificate() else {
@@ -227,12 +232,12 @@ extension CredentialsStore {
     }
 }
 
-/// Why a node's credentials can't be read or written.
+/// An error in reading or writing a node's credentials.
 package enum CredentialsError: Error, Hashable, Sendable, CustomStringConvertible {
     case disk(EnvironmentError)
     case certificate(CertificateError)
     case token(JoinRefusal)
-    /// A file is there that nothing of Weir wrote.
+    /// A file has contents that Weir did not write.
     case damaged(String)
     case incomplete(directory: String)
     case alreadyMember(directory: String)

@@ -1,13 +1,15 @@
 private import CCrypto
 
-/// A SHA-256 digest; that of a certificate is its fingerprint.
+/// A SHA-256 digest.
+///
+/// The digest of a certificate is its fingerprint.
 package struct Digest: Hashable, Sendable, CustomStringConvertible {
     package static let byteCount = 32
 
-    /// Always 32.
+    /// The 32 bytes of the digest.
     package let bytes: [UInt8]
 
-    /// The digest of `content`.
+    /// Computes the digest of `content`.
     package init(of content: [UInt8]) {
         var bytes = [UInt8](repeating: 0, count: Self.byteCount)
         let isDone = unsafe weir_digest(content, content.count, &bytes)
@@ -15,7 +17,7 @@ package struct Digest: Hashable, Sendable, CustomStringConvertible {
         self.bytes = bytes
     }
 
-    /// A digest that was computed before; nil unless there are 32 bytes.
+    /// Wraps a previously computed digest, or returns nil unless there are exactly 32 bytes.
     package init?(bytes: some Collection<UInt8>) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = Array(bytes)
@@ -24,13 +26,13 @@ package struct Digest: Hashable, Sendable, CustomStringConvertible {
     package var description: String { Hexadecimal.text(self.bytes) }
 }
 
-/// Bytes as pairs of the digits 0 to 9 and a to f.
+/// Conversion between bytes and lower-case hexadecimal strings.
 enum Hexadecimal {
     static func text(_ bytes: some Sequence<UInt8>) -> String {
         bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
     }
 
-    /// Nil unless all of `text` is such pairs.
+    /// Returns the decoded bytes, or nil unless `text` consists entirely of pairs of lower-case hexadecimal digits.
     static func bytes(_ text: some StringProtocol) -> [UInt8]? {
         let digits = text.utf8.map { digit -> UInt8? in
             switch digit {
@@ -49,7 +51,7 @@ enum Hexadecimal {
     }
 }
 
-/// Bytes that nobody can guess.
+/// A source of cryptographically secure random bytes.
 enum Secret {
     static func random(count: Int) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)

@@ -1,8 +1,8 @@
-/// What lets one machine become a node of a cluster, once: handed over by people, as one word.
+/// A single-use token that admits one machine to a cluster, which users copy as a single word.
 ///
-/// `weir1` and 84 letters and digits: in base 32, the fingerprint of the authority's certificate (32 bytes), by which the
-/// newcomer tells the cluster before it sends the secret (16 bytes), and the beginning of a digest of both (4 bytes), by which a
-/// slip in copying is found.
+/// It is `weir1` followed by 84 base-32 characters. These encode the fingerprint of the authority's certificate (32
+/// bytes), the secret (16 bytes) and a checksum (the first 4 bytes of a digest of both). The joining node uses the
+/// fingerprint to authenticate the cluster before it sends the secret. The checksum detects copying errors.
 ///
 /// Source: docs/decisions/0021-a-cluster-has-one-authority-and-ed25519-keys.md
 package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomReflectable {
@@ -14,10 +14,10 @@ package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomRef
     /// The fingerprint of the authority's certificate.
     package let authority: Digest
 
-    /// What the newcomer sends to the cluster, and to nobody else.
+    /// The secret, which the joining node sends only to the cluster.
     package let secret: [UInt8]
 
-    /// A new token for the cluster of this authority.
+    /// Returns a new token for the cluster of the given authority.
     package static func random(for authority: Digest) -> JoinToken {
         JoinToken(authority: authority, secret: Secret.random(count: Self.secretByteCount))
     }
@@ -27,22 +27,24 @@ package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomRef
         self.secret = secret
     }
 
-    /// What the cluster keeps instead of the secret.
+    /// The digest that the cluster stores instead of the secret.
     package var digest: Digest { Self.digest(of: self.secret) }
 
-    /// The digest by which the cluster finds a token whose secret it was sent.
+    /// Returns the digest under which the cluster looks up a received secret.
     package static func digest(of secret: [UInt8]) -> Digest {
         Digest(of: Array("weir join token 1".utf8) + secret)
     }
 
     // MARK: Text
 
-    /// The token as people pass it on: whoever reads it can join.
+    /// The token as a string for users to copy.
+    ///
+    /// Anyone who has it can join the cluster.
     package var text: String {
         Self.prefix + Base32.text(self.authority.bytes + self.secret + Self.check(self.authority.bytes + self.secret))
     }
 
-    /// Reads a token that somebody typed or pasted.
+    /// Parses a token that a user typed or pasted.
     package init(_ text: String) throws(JoinTokenError) {
         guard text.hasPrefix(Self.prefix) else { throw .notAToken }
         let digits = text.utf8.dropFirst(Self.prefix.utf8.count)
@@ -59,12 +61,14 @@ package struct JoinToken: Hashable, Sendable, CustomStringConvertible, CustomRef
         Array(Digest(of: content).bytes.prefix(self.checkByteCount))
     }
 
-    /// Names the token by its digest, so that no log ever shows it.
+    /// A description that identifies the token by its digest, so that the secret never appears in a log.
     package var description: String { "join token \(self.digest)" }
     package var customMirror: Mirror { Mirror(self, children: ["digest": self.digest]) }
 }
 
-/// Why a text is no join token; none of these repeats what was typed, as it may be most of one.
+/// An error in parsing a join token.
+///
+/// No message quotes the input, because it may contain most of a valid token.
 package enum JoinTokenError: Error, Hashable, Sendable, CustomStringConvertible {
     case notAToken
     case wrongLength(Int, expected: Int)
@@ -83,7 +87,7 @@ package enum JoinTokenError: Error, Hashable, Sendable, CustomStringConvertible 
     }
 }
 
-/// Base 32 in small letters, five bits a digit, without padding (RFC 4648 §6).
+/// The base-32 encoding in lower case, with five bits per digit and no padding (RFC 4648 §6).
 enum Base32 {
     private static let digits = Array("abcdefghijklmnopqrstuvwxyz234567".utf8)
 
@@ -103,7 +107,9 @@ enum Base32 {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// Nil for other characters, and for bits left over that aren't 0: each value has one text.
+    /// Decodes a string.
+    ///
+    /// Returns nil for invalid characters or non-zero leftover bits, so that each value has exactly one encoding.
     static func bytes(_ text: some Sequence<UInt8>) -> [UInt8]? {
         var bytes: [UInt8] = []
         var bits: UInt32 = 0

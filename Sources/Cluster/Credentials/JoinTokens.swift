@@ -1,13 +1,13 @@
 package import CoreTypes
 
-/// The join tokens of a cluster that may still be redeemed; of each, only the digest of its secret.
+/// The join tokens of a cluster that can still be redeemed, each stored only as the digest of its secret.
 ///
-/// A value without a clock: kept in a file, or in a replicated log.
+/// The type reads no clock, so it can be stored in a file or in a replicated log.
 package struct JoinTokens: Hashable, Sendable {
-    /// Beyond this, no token is added until others have expired.
+    /// The maximum number of unexpired tokens.
     package static let countLimit = 1_000
 
-    /// Who redeemed a token, and what that machine became.
+    /// The key of the machine that redeemed a token, and the identity that it was assigned.
     private struct Redemption: Hashable, Sendable {
         let key: PublicKey
         let id: ReplicaID
@@ -15,35 +15,32 @@ package struct JoinTokens: Hashable, Sendable {
 
     private struct Token: Hashable, Sendable {
         let digest: Digest
-        /// Milliseconds since 1970.
+        /// The expiry time in milliseconds since 1970.
         let expiresAt: Int64
         var redemption: Redemption?
     }
 
-    /// Oldest first.
+    /// The tokens, oldest first.
     private var tokens: [Token] = []
 
     package init() {}
 
-    /// How many there are, redeemed ones among them until they expire.
+    /// The number of tokens, including redeemed tokens until they expire.
     package var count: Int { self.tokens.count }
 
-    /// Adds a token, and forgets those that have expired.
+    /// Adds a token and drops the expired ones.
     ///
-    /// Times are milliseconds since 1970.
+    /// Times are in milliseconds since 1970.
     package mutating func add(_ digest: Digest, expiresAt: Int64, at time: Int64) throws(JoinRefusal) {
         let valid = self.tokens.filter { $0.expiresAt > time }
         guard valid.count < Self.countLimit else { throw .tooManyTokens }
         self.tokens = valid + [Token(digest: digest, expiresAt: expiresAt)]
     }
 
-    /// Redeems a token for whoever has this key.
+    /// Redeems a token for the holder of `key`, and returns the identity assigned to that node.
     ///
-    /// Asked again with the same key it gives the same answer, so that a newcomer which never got it may ask once more.
-    ///
-    /// `digest`: That of the secret which was sent. `id`: What the newcomer becomes, if the token wasn't redeemed before.
-    ///
-    /// - Returns: What the newcomer is.
+    /// `digest` is the digest of the received secret, and `id` is the identity to assign if the token is unused. A
+    /// repeated call with the same key returns the same identity, so a joining node that lost the reply can retry.
     package mutating func redeem(
         _ digest: Digest,
         for key: PublicKey,
@@ -61,7 +58,7 @@ package struct JoinTokens: Hashable, Sendable {
     }
 }
 
-/// Why nobody joins with a token.
+/// An error in creating or redeeming a join token.
 package enum JoinRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case unknownToken
     case expired
@@ -83,12 +80,13 @@ package enum JoinRefusal: Error, Hashable, Sendable, CustomStringConvertible {
 // MARK: - Text
 
 extension JoinTokens {
-    /// More than the text of as many tokens as there may be.
+    /// An upper bound on the size of ``text`` with the maximum number of tokens.
     static let byteLimit = 256 * Self.countLimit
 
     private static let title = "weir join tokens 1"
 
-    /// A line for each token: digest, end, and where it was redeemed, key, node and incarnation.
+    /// The tokens as text, one per line, with the digest, the expiry time and, if redeemed, the key, node and
+    /// incarnation.
     package var text: String {
         let lines = self.tokens.map { token in
             let redemption = token.redemption.map { " \($0.key) \($0.id.node) \($0.id.incarnation)" } ?? ""
@@ -97,7 +95,7 @@ extension JoinTokens {
         return ([Self.title] + lines).joined(separator: "\n") + "\n"
     }
 
-    /// Nil for a text that ``text`` doesn't give.
+    /// Parses the format of ``text``, or returns nil if the input is invalid.
     package init?(text: String) {
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         guard text.utf8.count <= Self.byteLimit, lines.first == Self.title[...], lines.last == "",

@@ -1,14 +1,16 @@
 private import CCrypto
 
-/// The public half of an Ed25519 key: tells what its owner signed.
+/// An Ed25519 public key, which verifies its owner's signatures.
 package struct PublicKey: Hashable, Sendable, CustomStringConvertible {
     package static let byteCount = 32
     package static let signatureByteCount = 64
 
-    /// Always 32.
+    /// The 32 bytes of the key.
     package let bytes: [UInt8]
 
-    /// Nil unless there are 32 bytes; whether they are a point of the curve shows when something is verified.
+    /// Creates a key, or returns nil unless there are exactly 32 bytes.
+    ///
+    /// An invalid curve point is detected only during verification.
     package init?(bytes: some Collection<UInt8>) {
         guard bytes.count == Self.byteCount else { return nil }
         self.bytes = Array(bytes)
@@ -23,7 +25,7 @@ package struct PublicKey: Hashable, Sendable, CustomStringConvertible {
     package var description: String { Hexadecimal.text(self.bytes) }
 }
 
-/// An Ed25519 key, which never leaves the machine it was made on.
+/// An Ed25519 private key, which never leaves the machine on which it was generated.
 package struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable {
     package let publicKey: PublicKey
     private let bytes: [UInt8]
@@ -52,7 +54,7 @@ package struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable 
         return signature
     }
 
-    /// A certificate with `content`, signed by this key.
+    /// Returns a certificate with `content`, signed with this key.
     func certify(_ content: CertificateContent, issuer: String) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: CertificateContent.byteLimit)
         var plan = content.plan
@@ -63,29 +65,29 @@ package struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable 
 
     // MARK: Files
 
-    /// What stands before the 32 bytes of an Ed25519 key in its PKCS #8 form (RFC 8410 §7).
+    /// The bytes that precede an Ed25519 key in its PKCS #8 form (RFC 8410 §7).
     private static let prefix: [UInt8] = [
         0x30, 0x2E, 0x02, 0x01, 0x00, 0x30, 0x05, 0x06, 0x03, 0x2B, 0x65, 0x70, 0x04, 0x22, 0x04, 0x20,
     ]
 
-    /// The key as other programs read it: PKCS #8 in DER.
+    /// The key in DER-encoded PKCS #8 form, which other programs can read.
     package var encoded: [UInt8] { Self.prefix + self.bytes }
 
-    /// Nil unless all of `encoded` is a key as ``encoded`` gives it.
+    /// Parses the format of ``encoded``, or returns nil if the input is anything else.
     package init?(encoded: [UInt8]) {
         guard encoded.starts(with: Self.prefix) else { return nil }
         self.init(bytes: encoded.dropFirst(Self.prefix.count))
     }
 
-    /// Names the key by its public half, so that no log ever shows it.
+    /// A description that identifies the key by its public key, so that the private key never appears in a log.
     package var description: String { "private key of \(self.publicKey)" }
     package var customMirror: Mirror { Mirror(self, children: ["publicKey": self.publicKey]) }
 }
 
-/// What a signature is over: fields that can't be taken for others.
+/// An unambiguous encoding of the fields that a signature covers.
 ///
-/// Each field is its length (eight bytes, lowest first) and its bytes. The first is the purpose, so that what was signed for
-/// one means nothing to another.
+/// Each field is an eight-byte little-endian length followed by its bytes. The first field is the purpose, so that a
+/// signature for one purpose is invalid for another.
 package struct SignedFields: Sendable {
     fileprivate private(set) var bytes: [UInt8] = []
 

@@ -1,6 +1,8 @@
 package import CoreTypes
 
-/// What a signed message is for; a signature for one purpose is invalid for another.
+/// The purpose of a signed message.
+///
+/// A signature for one purpose is invalid for another.
 package enum MessagePurpose: String, CaseIterable, Sendable {
     case memberRecord = "weir member record 1"
     case probeRequest = "weir probe request 1"
@@ -14,6 +16,8 @@ package struct SignedContent: Hashable, Sendable {
     private let subject: ReplicaID
     private let values: [UInt64]
 
+    /// Creates the content.
+    ///
     /// `subject` is the node that the message is about.
     package init(_ purpose: MessagePurpose, origin: ReplicaID, subject: ReplicaID, values: [UInt64]) {
         self.purpose = purpose
@@ -34,7 +38,7 @@ package struct SignedContent: Hashable, Sendable {
     }
 }
 
-/// Signs the messages that originate on a node.
+/// A signer of the messages that originate on a node.
 package struct MessageSigner: Sendable {
     private let credentials: NodeCredentials
 
@@ -48,11 +52,12 @@ package struct MessageSigner: Sendable {
     }
 }
 
-/// Verifies that a message was signed by its origin.
+/// A verifier that checks that a message was signed by its origin.
 ///
-/// It reads no clock. A relayed message may be older than the renewal of its certificate, which keeps the key.
+/// It does not check validity periods, because a relayed message may predate the renewal of its certificate, which
+/// keeps the key.
 package struct MessageVerifier: Sendable {
-    /// The cache is emptied when it has this many certificates.
+    /// The number of cached certificates at which the cache is emptied.
     private static let certificateLimit = 4_096
 
     private let authority: AuthorityCertificate
@@ -60,7 +65,7 @@ package struct MessageVerifier: Sendable {
 
     package init(authority: AuthorityCertificate) { self.authority = authority }
 
-    /// Whether the authority issued `certificate` to the origin, and its key made `signature`.
+    /// Returns whether the authority issued `certificate` to the origin and `signature` was made with its key.
     package mutating func verifies(_ signature: [UInt8], of content: SignedContent, certificate: [UInt8]) -> Bool {
         guard let signer = self.read(certificate), signer.identity.id == content.origin else { return false }
         return signer.key.verifies(signature, of: content.fields(in: self.authority.cluster))

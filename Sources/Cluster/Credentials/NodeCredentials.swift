@@ -1,4 +1,4 @@
-/// What makes a process a node of a cluster: its certificate, the key that belongs to it, and whom it trusts.
+/// The credentials of a node: its certificate, the matching private key and the authority that it trusts.
 package struct NodeCredentials: Sendable {
     package let authority: AuthorityCertificate
     package let certificate: NodeCertificate
@@ -6,9 +6,9 @@ package struct NodeCredentials: Sendable {
 
     package var identity: NodeIdentity { self.certificate.identity }
 
-    /// Credentials of which each part belongs to the others.
+    /// Creates credentials after checking that the certificate is valid and matches the key.
     ///
-    /// `time`: Milliseconds since 1970.
+    /// `time` is in milliseconds since 1970.
     package init(
         authority: AuthorityCertificate,
         certificate: [UInt8],

@@ -1,10 +1,10 @@
 package import CoreTypes
 
-/// One cluster among all that there are: 128 random bits, drawn when it is made.
+/// The unique identifier of a cluster: 128 random bits, generated when the cluster is created.
 package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     static let byteCount = 16
 
-    /// Always 16.
+    /// The 16 bytes of the identifier.
     package let bytes: [UInt8]
 
     package static func random() -> ClusterID {
@@ -15,7 +15,7 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
         self.bytes = bytes
     }
 
-    /// Nil unless `text` is what ``description`` gives.
+    /// Parses the format of ``description``, or returns nil if the input is anything else.
     package init?(_ text: some StringProtocol) {
         guard text.utf8.count == 2 * Self.byteCount, let bytes = Hexadecimal.bytes(text) else { return nil }
         self.bytes = bytes
@@ -24,12 +24,12 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
     package var description: String { Hexadecimal.text(self.bytes) }
 }
 
-/// What people call a node: 1 to 63 letters, digits, dots, hyphens and underscores.
+/// The human-readable name of a node: 1 to 63 letters, digits, dots, hyphens and underscores.
 package struct NodeName: Hashable, Sendable, CustomStringConvertible {
     package static let byteLimit = 63
     package let text: String
 
-    /// Nil for a text that is no such name.
+    /// Creates a name, or returns nil if it is invalid.
     package init?(_ text: some StringProtocol) {
         let isName = text.utf8.allSatisfy { byte in
             switch byte {
@@ -46,7 +46,7 @@ package struct NodeName: Hashable, Sendable, CustomStringConvertible {
     package var description: String { self.text }
 }
 
-/// Who a node is: what its certificate vouches for.
+/// The identity of a node, as stated in its certificate.
 package struct NodeIdentity: Hashable, Sendable, CustomStringConvertible {
     package let cluster: ClusterID
     package let id: ReplicaID
@@ -60,13 +60,15 @@ package struct NodeIdentity: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { "node \(self.id) '\(self.name)'" }
 
-    /// `weir://CLUSTER/NODE/INCARNATION/NAME`, as it stands in the certificate.
+    /// The URI that appears in the certificate: `weir://CLUSTER/NODE/INCARNATION/NAME`.
     var uri: String { "\(Self.uri(of: self.cluster))/\(self.id.node)/\(self.id.incarnation)/\(self.name)" }
 
-    /// `weir://CLUSTER`: the name of a cluster's authority.
+    /// Returns the name of a cluster's authority, `weir://CLUSTER`.
     static func uri(of cluster: ClusterID) -> String { "weir://\(cluster)" }
 
-    /// Nil for anything but what ``uri`` gives: two texts never name the same node.
+    /// Parses the format of ``uri``.
+    ///
+    /// Returns nil for any other spelling, so that two different strings never name the same node.
     init?(uri: String) {
         let parts = uri.split(separator: "/", maxSplits: 6, omittingEmptySubsequences: false)
         guard parts.count == 6, let cluster = ClusterID(parts[2]), let node = UInt32(parts[3]),

@@ -1,5 +1,7 @@
-/// What the holder of an HTTP token may do.
+/// The permissions of the holder of an HTTP token.
 package struct TokenGrant: Hashable, Sendable {
+    /// An access level.
+    ///
     /// Each role includes those before it.
     package enum Role: String, CaseIterable, Sendable {
         case read, write, admin
@@ -11,7 +13,7 @@ package struct TokenGrant: Hashable, Sendable {
     package let name: String
     package let role: Role
 
-    /// The only program that it has access to; nil if it is not limited.
+    /// The only program that the token can access, or nil if it is not restricted to one.
     package let program: String?
 }
 
@@ -22,19 +24,21 @@ package struct TokenGrant: Hashable, Sendable {
 package struct TokenList: Sendable {
     private struct LineError: Error { let reason: String }
 
-    /// Digests are compared, so that the time of a lookup reveals nothing about a token.
+    /// The grants by token digest.
+    ///
+    /// Comparing digests keeps the lookup time from revealing anything about a token.
     private var grants: [Digest: TokenGrant] = [:]
 
-    /// The lines that are invalid; their tokens are not accepted.
+    /// The errors for invalid lines, whose tokens are not accepted.
     package private(set) var errors: [String] = []
 
-    /// The lines that are valid, but probably grant more than their author intended.
+    /// The warnings for lines that are valid but probably grant more than their author intended.
     package private(set) var warnings: [String] = []
 
     package static let fileBytesLimit = 1 << 20
     private static let tokenBytesMinimum = 16
 
-    /// Further errors and warnings are omitted.
+    /// The maximum number of errors, and of warnings, that are kept.
     private static let messagesLimit = 10
     private static let blanks = Array(" \t\r".utf8)
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]

@@ -1,4 +1,4 @@
-/// Decides when a node applies a changed file of tokens.
+/// The policy that decides when a node applies a changed token file.
 ///
 /// A change is applied after two consecutive reads with the same result. A single read may see a file that is being
 /// written, and a line that ends before its `role=` would grant everything.

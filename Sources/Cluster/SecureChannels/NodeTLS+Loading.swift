@@ -2,13 +2,13 @@ internal import Credentials
 package import Environment
 
 extension NodeTLS {
-    /// For a process that works for a node, such as one that runs a job: it is that node to all others.
+    /// Loads a node's TLS configuration for a process that acts as that node, such as a process that runs a job.
     ///
     /// - Parameters:
-    ///   - dataDirectory: That of the node.
-    ///   - clock: By which certificates are judged.
-    /// - Returns: Nil where connections of its cluster aren't secured.
-    /// - Throws: Its credentials are damaged, or their time is over.
+    ///   - dataDirectory: The node's data directory.
+    ///   - clock: The clock against which certificates are validated.
+    /// - Returns: The configuration, or nil if the cluster's connections are not secured.
+    /// - Throws: An error if the credentials are damaged or have expired.
     package static func load(dataDirectory: String, clock: any WallClock) throws(PeerRefusal) -> NodeTLS? {
         do {
             let store = CredentialsStore(dataDirectory: dataDirectory)

@@ -3,15 +3,16 @@ package import Credentials
 package import Environment
 package import NIOCore
 
-/// Secures the connections of a node: TLS 1.3, on which both sides show a certificate of the cluster's authority.
+/// The TLS 1.3 configuration for a node's connections, on which both sides present a certificate from the cluster's
+/// authority.
 ///
-/// Host names mean nothing: a node is who its certificate says, wherever it answers. Each function adds handlers to the end of
-/// a channel's pipeline; those that come behind them get an ``AuthenticatedPeer`` as an event before they read anything, or a
-/// ``PeerRefusal`` as an error, and then the channel is closed.
+/// Host names are ignored, and a node is identified by its certificate alone. Each function adds handlers to the end of
+/// a channel's pipeline. Later handlers receive either an ``AuthenticatedPeer`` event before any data, or a
+/// ``PeerRefusal`` error, after which the channel is closed.
 ///
-/// A value for the time of one certificate: after it was renewed, new connections take another.
+/// A value is tied to one certificate, so new connections need a new value after a renewal.
 ///
-/// Isolation: the event loop of the channel, as in an initializer of a bootstrap.
+/// Isolation: the event loop of the channel, as in a bootstrap's channel initializer.
 package struct NodeTLS: Sendable {
     private let authority: AuthorityCertificate
     private let clock: any WallClock
@@ -19,7 +20,9 @@ package struct NodeTLS: Sendable {
     private let server: TLSContext
     private let openServer: TLSContext
 
-    /// Prepares the contexts; takes a millisecond, and belongs on no event loop.
+    /// Creates the TLS contexts.
+    ///
+    /// This takes about a millisecond, so it should not run on an event loop.
     package init(_ credentials: NodeCredentials, clock: any WallClock) throws(PeerRefusal) {
         self.authority = credentials.authority
         self.clock = clock
@@ -32,9 +35,10 @@ package struct NodeTLS: Sendable {
         }
     }
 
-    /// Secures a channel that somebody opened to this node.
+    /// Secures an inbound channel.
     ///
-    /// `admitsNewcomers`: Whether a peer may come without a certificate; it is then announced as ``AuthenticatedPeer/newcomer``.
+    /// If `admitsNewcomers` is true, a peer without a certificate is accepted and reported as
+    /// ``AuthenticatedPeer/newcomer``.
     package func secureServer(_ channel: any Channel, admitsNewcomers: Bool = false) throws {
         let authentication = PeerAuthentication(admitsNewcomers: admitsNewcomers) {
             chain throws(PeerRefusal) in try self.judge(chain)
@@ -42,9 +46,9 @@ package struct NodeTLS: Sendable {
         try channel.pipeline.secure(admitsNewcomers ? self.openServer : self.server, authentication)
     }
 
-    /// Secures a channel that this node opened to another.
+    /// Secures an outbound channel.
     ///
-    /// `expected`: Who has to answer there; nil where any node of the cluster will do.
+    /// `expected` is the node that must be at the other end, or nil to accept any node of the cluster.
     package func secureClient(_ channel: any Channel, expecting expected: ReplicaID?) throws {
         let authentication = PeerAuthentication { chain throws(PeerRefusal) in
             let certificate = try self.judge(chain)
@@ -63,7 +67,9 @@ package struct NodeTLS: Sendable {
     }
 }
 
-/// Secures the connection over which a machine asks to join: it shows no certificate, and knows the cluster by its token.
+/// The TLS configuration for a join request.
+///
+/// The joining machine presents no certificate, and authenticates the cluster with its join token.
 package struct JoiningTLS: Sendable {
     private let token: JoinToken
     private let clock: any WallClock
@@ -79,15 +85,15 @@ package struct JoiningTLS: Sendable {
         }
     }
 
-    /// Secures a channel that was opened to a node of the cluster.
+    /// Secures an outbound channel to a node of the cluster.
     ///
-    /// Once the ``AuthenticatedPeer`` is announced, the token's secret may be sent, and not before.
+    /// Do not send the token's secret before the ``AuthenticatedPeer`` event.
     package func secureClient(_ channel: any Channel) throws {
         let authentication = PeerAuthentication { chain throws(PeerRefusal) in try self.judge(chain) }
         try channel.pipeline.secure(self.client, authentication)
     }
 
-    /// Finds the authority by its fingerprint, and then holds the node's certificate against it.
+    /// Finds the authority by its fingerprint, and verifies the node's certificate with it.
     private func judge(_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate {
         guard let bytes = chain.last, Digest(of: bytes) == self.token.authority else { throw .otherCluster }
         do {

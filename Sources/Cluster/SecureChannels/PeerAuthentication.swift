@@ -1,25 +1,27 @@
 package import Credentials
 internal import NIOCore
 
-/// Who is at the other end of a channel: an event of its pipeline, fired once, before anything is read.
+/// The identity of a channel's peer, fired once as a pipeline event before anything is read.
 package enum AuthenticatedPeer: Hashable, Sendable {
-    /// A node of this cluster; whether it is a member still is for the membership to say.
+    /// A node with a certificate of this cluster.
+    ///
+    /// The caller must still check that it is a member.
     case node(NodeCertificate)
-    /// Somebody without a certificate, who may ask to join and nothing else.
+    /// A peer without a certificate, which may only ask to join.
     case newcomer
 }
 
-/// Judges the certificate of a peer, and says who it is or why it is refused.
+/// A channel handler that verifies a peer's certificate and reports either its identity or the reason for refusing it.
 ///
-/// Stands behind the TLS handler of a channel. What that reports becomes a ``PeerRefusal`` where it concerns the peer.
+/// It follows the TLS handler in the pipeline, and converts TLS errors that concern the peer to ``PeerRefusal``.
 final class PeerAuthentication: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 
-    /// Judges the certificates that a peer shows, its own first.
+    /// A function that verifies a peer's certificate chain, which starts with the peer's own certificate.
     typealias Judgement = (_ chain: [[UInt8]]) throws(PeerRefusal) -> NodeCertificate
 
-    /// How long a handshake may take; a connection is given up that says nothing.
+    /// The time limit for a handshake, after which a silent connection is closed.
     static let handshakeTimeout = TimeAmount.seconds(10)
 
     private let judgement: Judgement
@@ -70,9 +72,9 @@ final class PeerAuthentication: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // The process at the other end was killed, which the end of the connection says as well.
+        // The peer's process was killed, which the closing of the connection also reports.
         if (error as? TLSError)?.kind == .truncated { return context.close(promise: nil) }
-        // What was said of the certificate tells more than that the handshake failed.
+        // The certificate error is more informative than the handshake failure.
         if case .failure(let refusal) = self.verdict {
             self.verdict = nil
             context.fireErrorCaught(refusal)

@@ -1,22 +1,22 @@
 package import CoreTypes
 package import Credentials
 
-/// Why a connection between nodes isn't used.
+/// The reason why a connection between nodes was refused.
 package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case certificate(CertificateError)
-    /// The peer is no node of the cluster that the join token is for.
+    /// The peer does not belong to the cluster that the join token is for.
     case otherCluster
-    /// Somebody connected who has no certificate.
+    /// The peer that connected has no certificate.
     case noCertificate
-    /// Another node of the cluster answers at this address.
+    /// A different node of the cluster is listening at this address.
     case otherNode(NodeIdentity, expected: ReplicaID)
-    /// Whatever is at the other end doesn't speak TLS 1.3.
+    /// The peer does not support TLS 1.3.
     case notTLS13
-    /// The peer refused this node's certificate, or that it shows none.
+    /// The peer rejected this node's certificate, or its lack of one.
     case refusedByPeer
-    /// The peer let the time of the handshake pass.
+    /// The handshake timed out.
     case silent
-    /// Anything else, in the words of the TLS library.
+    /// Any other failure, with the TLS library's message.
     case failed(String)
 
     package var description: String {

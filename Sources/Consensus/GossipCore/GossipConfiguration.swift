@@ -1,35 +1,44 @@
-/// How a member probes and suspects; times in milliseconds.
+/// The parameters for probing and suspecting members.
+///
+/// Times are in milliseconds.
 ///
 /// Source: Das, Gupta, Motivala, "SWIM", DSN 2002; Dadgar, Phillips, Currey, "Lifeguard", DSN-W 2018.
 package struct GossipConfiguration: Hashable, Sendable {
-    /// From one probe to the next, where this member is well.
+    /// The interval between probes while this member is healthy.
     package var probeInterval: Int64 = 800
 
-    /// How long an answer may take before others are asked to probe as well.
+    /// The time to wait for an acknowledgement before asking other members to probe indirectly.
     package var probeTimeout: Int64 = 400
 
-    /// How many others are asked.
+    /// The number of members that are asked to probe indirectly.
     package var indirectProbeCount = 3
 
-    /// A suspicion lasts so many probe intervals, times the logarithm of the number of members, where others confirm it.
+    /// The duration of a suspicion that others confirm, in probe intervals.
+    ///
+    /// It is multiplied by the logarithm of the member count.
     package var suspicionMultiplier: Int64 = 4
 
-    /// And so many times as long where nobody does.
+    /// The factor by which an unconfirmed suspicion lasts longer than a confirmed one.
     package var suspicionFactorMaximum: Int64 = 6
 
-    /// How badly off a member may think that it is: each step makes it as much slower to judge others as the first.
+    /// The maximum local health score.
+    ///
+    /// Each point lengthens the probe interval and timeout by their base values.
     package var awarenessMaximum = 8
 
     /// The time between two heartbeats to a monitored member.
     package var heartbeatInterval: Int64 = 200
 
-    /// The delay of a heartbeat that is no evidence of a failure.
+    /// The heartbeat delay that is tolerated without being treated as evidence of a failure.
     package var toleratedPause: Int64 = 800
 
-    /// The phi at which a monitored member is unreachable: after 1.5 s of silence if heartbeats were regular.
+    /// The phi at which a monitored member is declared unreachable.
+    ///
+    /// With regular heartbeats, this is after 1.5 s of silence.
     package var phiThreshold = 8.0
 
-    /// The phi at which a monitored member is left out of this member's majority, 0.2 s earlier.
+    /// The phi at which a monitored member no longer contributes to this member's majority, 0.2 s before it is declared
+    /// unreachable.
     package var minorityPhiThreshold = 3.0
 
     /// The time without an acknowledged heartbeat after which a monitored member is unreachable, whatever its phi.
@@ -38,14 +47,18 @@ package struct GossipConfiguration: Hashable, Sendable {
     /// Whether a relayed acknowledgement is valid only with the signature of the probed member.
     package var requiresSignedRelays = false
 
-    /// From one exchange of everything with somebody to the next.
+    /// The interval between full state exchanges with a random member.
     package var syncInterval: Int64 = 30_000
 
-    /// An update goes out so many times, times the logarithm of the number of members.
+    /// The number of times that an update is transmitted.
+    ///
+    /// It is multiplied by the logarithm of the member count.
     package var transmitMultiplier = 4
     package var updatesPerMessageLimit = 16
 
-    /// Members that are known at most; others are ignored.
+    /// The maximum number of known members.
+    ///
+    /// Further members are ignored.
     package var membersLimit = 4_096
 
     package init() {}

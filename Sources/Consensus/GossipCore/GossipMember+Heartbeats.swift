@@ -4,15 +4,15 @@ import CoreTypes
 ///
 /// A heartbeat is an ordinary ping, so members of older versions acknowledge it.
 extension GossipMember {
-    /// The sequence of direct heartbeats, which no probe uses.
+    /// The sequence number of direct heartbeats, which no probe uses.
     static let heartbeatSequence: UInt64 = 0
 
-    /// The suspicion level of each monitored member, in the order of their ids.
+    /// The suspicion level of each monitored member, ordered by ID.
     package var suspicionLevels: [(node: NodeID, phi: Double)] {
         self.heartbeats.nodes.map { ($0, self.heartbeats.phi(of: $0)) }
     }
 
-    /// Whether this member and the monitored members that it still hears are no majority of them all.
+    /// Whether this member and the monitored members that still respond fail to form a majority.
     ///
     /// It becomes true shortly before the others declare this member unreachable.
     package var isInMinority: Bool {
@@ -50,9 +50,12 @@ extension GossipMember {
         self.send(.acknowledgement(sequence: Self.heartbeatSequence), to: heartbeat.sender, updates: updates)
     }
 
-    /// `relayed` is the sequence of a heartbeat that another member relayed, and nil for a direct one.
+    /// Records the acknowledgement of a heartbeat.
+    ///
+    /// `relayed` is the sequence number of a relayed heartbeat, or nil for a direct one.
     mutating func heartbeatAcknowledged(by node: NodeID, relayed sequence: UInt64? = nil) {
-        // TCP delivers what was sent during an outage when it ends, which may be before the member has refuted.
+        // When an outage ends, TCP delivers the data sent during it, possibly before the member has refuted the
+        // accusation.
         if self.peers[node]?.record.status == .unreachable { self.heartbeats.restart(node) }
         guard let sequence else { return self.heartbeats.noteAcknowledgement(from: node) }
         self.heartbeats.noteRelayedAcknowledgement(sequence, from: node)

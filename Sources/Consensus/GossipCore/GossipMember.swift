@@ -1,28 +1,31 @@
 import CoreTypes
 
-/// One member of a cluster, as gossip sees it: a pure core.
+/// The gossip protocol of one cluster member, as a pure state machine.
 ///
-/// It probes the others in turn, suspects those that don't answer, tells everybody and hears everybody's news. What it finds
-/// are suspicions: the voters decide who is down. Members that it monitors also get heartbeats, and a phi accrual detector
-/// judges their silence.
+/// It probes the other members in turn, suspects those that do not respond, and exchanges updates with all of them. Its
+/// results
+/// are only suspicions, because the voters decide which nodes are down. Monitored members also get heartbeats, which a
+/// phi accrual
+/// detector evaluates.
 ///
 /// ## Order of calls
-/// Any inputs in any order; the first tick sets the clock, and ticks come several times a probe timeout.
+/// Inputs may arrive in any order. The first tick sets the clock, and there must be several ticks per probe timeout.
 ///
-/// Source: Das, Gupta, Motivala, "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol", DSN
+/// Source: Das, Gupta, Motivala, "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership Protocol",
+/// DSN
 /// 2002; Dadgar, Phillips, Currey, "Lifeguard: Local Health Awareness for More Accurate Failure Detection", DSN-W 2018.
 package struct GossipMember: Sendable {
     package enum Input: Sendable {
-        /// Milliseconds of a clock that only goes forward.
+        /// Advances the clock to `now`, which is monotonic time in milliseconds.
         case tick(now: Int64)
         case received(GossipMessage)
-        /// Nodes that are asked who is there; nothing is known of them.
+        /// Asks seed nodes, whose state is still unknown, for their members.
         case join([NodeID])
-        /// This node goes, in order.
+        /// Makes this node leave gracefully.
         case leave
-        /// A connection was reset or refused: somebody answers there, and the process is gone.
+        /// A connection was reset or refused, so the machine is reachable but the process is gone.
         case refused(NodeID)
-        /// The voters took a member out of the cluster: it is nobody any more.
+        /// The voters removed a member from the cluster, so it is forgotten.
         case removed(NodeID)
         /// Replaces the set of members that are monitored with heartbeats.
         case monitor([NodeID])
@@ -34,7 +37,7 @@ package struct GossipMember: Sendable {
 
     package enum Effect: Hashable, Sendable {
         case send(GossipMessage)
-        /// What is known of a member has changed.
+        /// The status of a member has changed.
         case changed(MemberRecord)
     }
 
@@ -51,12 +54,14 @@ package struct GossipMember: Sendable {
         var isIndirect = false
         var isAnswered = false
 
-        /// Of those who were asked to probe as well, how many said anything.
+        /// The number of members that were asked to probe indirectly.
+        ///
+        /// `answeredCount` is the number that replied.
         var askedCount = 0
         var answeredCount = 0
     }
 
-    /// A probe for somebody else.
+    /// An indirect probe on behalf of another member.
     struct Relay: Sendable {
         let sequence: UInt64
         let target: NodeID
@@ -65,13 +70,16 @@ package struct GossipMember: Sendable {
         let deadline: Int64
     }
 
-    /// How far one accusation may advance a refutation number, so that no accuser can exhaust the numbers.
+    /// The maximum amount by which one accusation can advance a refutation number, so that no accuser can exhaust the
+    /// numbers.
     static let refutationStepLimit: UInt64 = 1 << 32
 
     package let id: NodeID
     package let configuration: GossipConfiguration
 
-    /// How badly off this member thinks that it is, from 0; each step makes probes and time-outs longer.
+    /// The local health score, where 0 is healthy.
+    ///
+    /// Each point lengthens the probe interval and timeout.
     package private(set) var awareness = 0
     package private(set) var refutation: UInt64
     package private(set) var hasLeft = false
@@ -80,7 +88,7 @@ package struct GossipMember: Sendable {
     var now: Int64 = 0
     var effects: [Effect] = []
 
-    /// By id, without this member.
+    /// The other members, by ID.
     var peers: [NodeID: Peer] = [:]
     var updates: UpdateQueue
     var probe: Probe?
@@ -93,9 +101,10 @@ package struct GossipMember: Sendable {
     private var nextSyncAt: Int64 = 0
     private var seeds: [NodeID] = []
 
-    /// `startCount` is the number of this start of the process.
+    /// Creates a member.
     ///
-    /// Each start has its own range of refutation numbers, so its first record overrides all records of earlier starts.
+    /// `startCount` is the number of this start of the process. Each start has its own range of refutation numbers, so
+    /// its first record overrides all records of earlier starts.
     package init(
         id: NodeID,
         configuration: GossipConfiguration = GossipConfiguration(),
@@ -111,10 +120,10 @@ package struct GossipMember: Sendable {
         self.updates = UpdateQueue(limit: configuration.membersLimit)
     }
 
-    /// Every other member, in the order of their ids.
+    /// The other members, ordered by ID.
     package var members: [MemberRecord] { self.peers.values.map(\.record).sorted { $0.id < $1.id } }
 
-    /// What this member says of itself.
+    /// This member's record about itself.
     package var ownRecord: MemberRecord {
         MemberRecord(id: self.id, status: self.hasLeft ? .left : .alive, refutation: self.refutation)
     }
@@ -155,7 +164,7 @@ package struct GossipMember: Sendable {
         }
     }
 
-    /// Lifeguard: whoever seems to be badly off itself judges others slower.
+    /// Scales a time by the local health score, so that an unhealthy member is slower to suspect others (Lifeguard).
     private func stretched(_ time: Int64) -> Int64 { time * Int64(self.awareness + 1) }
 
     private mutating func adjustAwareness(_ change: Int) {
@@ -164,7 +173,9 @@ package struct GossipMember: Sendable {
 
     // MARK: Probing
 
-    /// Every member once in random order, then in another one: none waits longer than two rounds (SWIM §4.3).
+    /// Returns the next member to probe.
+    ///
+    /// Each round visits every member once in random order, so no member waits longer than two rounds (SWIM §4.3).
     private mutating func nextTarget() -> NodeID? {
         for _ in 0..<2 {
             while let target = self.probeOrder.popLast() {
@@ -216,7 +227,7 @@ package struct GossipMember: Sendable {
         self.probe = nil
         // Heartbeats are the better evidence, because a probe also fails if this member was paused.
         guard !probe.isAnswered, !self.heartbeats.contains(probe.target) else { return }
-        // Those who were asked said nothing either: perhaps nobody hears this member.
+        // If the helpers did not reply either, this member itself may be the one that is unreachable.
         self.adjustAwareness(probe.askedCount == 0 ? 1 : probe.askedCount - probe.answeredCount)
         self.suspect(probe.target)
     }
@@ -244,7 +255,7 @@ package struct GossipMember: Sendable {
         if self.peers[node]?.record.status == .suspect { self.confirm(record) } else { self.set(record) }
     }
 
-    /// Returns this member's own accusation; nil if the member is unknown or not considered reachable.
+    /// Returns this member's own accusation, or nil if the member is unknown or not considered reachable.
     private func accusation(_ status: MemberRecord.Status, of node: NodeID) -> MemberRecord? {
         guard let known = self.peers[node]?.record, known.status == .alive || known.status == .suspect else {
             return nil
@@ -252,7 +263,7 @@ package struct GossipMember: Sendable {
         return MemberRecord(id: node, status: status, refutation: known.refutation, accuser: self.id)
     }
 
-    /// Another one got no answer either: that is news.
+    /// Records an independent confirmation of a suspicion, and disseminates it if it is new.
     private mutating func confirm(_ record: MemberRecord) {
         guard let accuser = record.accuser, self.peers[record.id]?.suspicion?.confirm(accuser) == true else { return }
         self.updates.add(record)
@@ -269,7 +280,7 @@ package struct GossipMember: Sendable {
         if let record = self.accusation(.unreachable, of: node) { self.set(record) }
     }
 
-    /// Takes a record, tells everybody, and begins or ends a suspicion.
+    /// Stores and disseminates a record, and starts or ends a suspicion.
     private mutating func set(_ record: MemberRecord) {
         let before = self.peers[record.id]
         guard before != nil || self.peers.count < self.configuration.membersLimit else { return }
@@ -288,11 +299,11 @@ package struct GossipMember: Sendable {
         if before?.record.status != record.status { self.effects.append(.changed(record)) }
     }
 
-    // MARK: News
+    // MARK: Updates
 
     private mutating func take(_ record: MemberRecord) {
         guard record.id != self.id else { return self.refute(record) }
-        // An earlier life of the same node is over as soon as a later one is known.
+        // An earlier incarnation of a node is obsolete as soon as a later one is known.
         guard !self.peers.keys.contains(where: { $0.node == record.id.node && $0.incarnation > record.id.incarnation })
         else { return }
         guard let known = self.peers[record.id]?.record else {
@@ -303,7 +314,7 @@ package struct GossipMember: Sendable {
         }
         if record.isAccusation {
             guard record.refutation <= Self.furthestStep(from: known.refutation) else { return }
-            // The own detector knows better than an accuser that may have been cut off itself.
+            // The local detector is more reliable than an accuser that may itself have been partitioned.
             guard !self.heartbeats.contains(record.id) else {
                 if record.overrides(known) { self.ping(record.id, about: [record]) }
                 return
@@ -328,7 +339,8 @@ package struct GossipMember: Sendable {
         self.ping(record.id, about: [known])
     }
 
-    /// Whoever hears that it is suspected says that it lives, louder than what was said (SWIM §4.2).
+    /// Refutes an accusation against this member by announcing that it is alive with a higher refutation number (SWIM
+    /// §4.2).
     private mutating func refute(_ record: MemberRecord) {
         guard !self.hasLeft, record.status != .alive else { return }
         if record.refutation >= self.refutation {
@@ -336,7 +348,7 @@ package struct GossipMember: Sendable {
             // It was suspected, so it may have been too slow.
             self.adjustAwareness(1)
         }
-        // Also where that was refuted before: whoever says it hasn't heard.
+        // Announce it even if the accusation was refuted before, because the sender has not seen the refutation.
         self.updates.add(self.ownRecord)
     }
 
@@ -346,7 +358,7 @@ package struct GossipMember: Sendable {
         self.seeds = seeds.filter { $0 != self.id }
         for seed in self.seeds {
             self.send(.sync(isAnswer: false), to: seed, updates: self.everything)
-            // Until it says something itself it is probed like everybody: one that is silent must be noticed too.
+            // Probe the seed even before it replies, so that a silent seed is detected too.
             self.take(MemberRecord(id: seed))
         }
     }
@@ -361,7 +373,9 @@ package struct GossipMember: Sendable {
 
     private var everything: [MemberRecord] { [self.ownRecord] + self.members }
 
-    /// With anybody, also one that is unreachable or was only a seed: so a partition heals however long it lasted.
+    /// Exchanges the full state with a random member.
+    ///
+    /// Unreachable members and seeds are included, so that a partition heals however long it lasted.
     private mutating func syncWithSomebody() {
         let known = self.peers.values.filter { $0.record.status != .left }.map(\.record.id)
         let candidates = Set(known + self.seeds).sorted()
@@ -391,7 +405,7 @@ package struct GossipMember: Sendable {
         }
     }
 
-    /// Whether an acknowledgement shows that the target itself answered this probe.
+    /// Returns whether an acknowledgement proves that the target itself responded to this probe.
     private func isAuthentic(_ message: GossipMessage, _ sequence: UInt64, of target: NodeID) -> Bool {
         guard self.configuration.requiresSignedRelays, message.sender != target else { return true }
         guard let relayed = message.relayed else { return false }
@@ -443,7 +457,9 @@ package struct GossipMember: Sendable {
         self.effects.append(.send(message))
     }
 
-    /// What is new, and for a suspect that it is suspected: nobody hears that too early (Lifeguard, the buddy system).
+    /// Returns the updates to attach to a message.
+    ///
+    /// A suspected receiver always gets its own accusation, so that it learns of it early (Lifeguard's buddy system).
     private mutating func news(for receiver: NodeID) -> [MemberRecord] {
         let times = Int(
             (Double(self.configuration.transmitMultiplier) * Logarithm.ofTen(self.memberCount + 1)).rounded(.up)

@@ -2,25 +2,30 @@ import CoreTypes
 
 /// The phi accrual detectors for the members that one member monitors with heartbeats.
 ///
-/// It measures silence on a clock that stops while this member does not run, so a local pause accuses no other member.
+/// Silence is measured on a clock that stops while this member is not running, so a local pause does not make other
+/// members suspect.
 struct HeartbeatMonitor: Sendable {
     private struct Peer: Sendable {
         var detector: PhiAccrualDetector
 
-        /// When a heartbeat was last acknowledged without a relay.
+        /// The time at which a direct heartbeat was last acknowledged.
         var acknowledgedAt: Int64
 
-        /// When a relayed heartbeat was last acknowledged, or an outage ended.
+        /// The time at which a relayed heartbeat was last acknowledged or an outage ended.
         var reachableAt: Int64 = 0
 
-        /// The sequences of the latest heartbeats that were sent through relays and are not acknowledged yet.
+        /// The sequence numbers of the most recent relayed heartbeats that have not been acknowledged yet.
         var relayed: [UInt64] = []
     }
 
-    /// The most milliseconds that the clock advances in one tick; a longer gap was a local pause.
+    /// The maximum number of milliseconds that the clock advances in one tick.
+    ///
+    /// A longer gap is a local pause.
     private static let tickLimit: Int64 = 200
 
-    /// Older relayed heartbeats are forgotten, and their acknowledgements are ignored.
+    /// The number of relayed heartbeats that are remembered.
+    ///
+    /// Acknowledgements of older ones are ignored.
     private static let relayedLimit = 8
 
     private let configuration: GossipConfiguration
@@ -33,7 +38,7 @@ struct HeartbeatMonitor: Sendable {
 
     func contains(_ node: NodeID) -> Bool { self.peers[node] != nil }
 
-    /// Returns 0 for a member that is not monitored.
+    /// Returns the suspicion level of a member, or 0 if it is not monitored.
     func phi(of node: NodeID) -> Double { self.peers[node]?.detector.phi(at: self.clock) ?? 0 }
 
     /// Whether direct heartbeats are overdue, so that other members should relay them.
@@ -41,7 +46,7 @@ struct HeartbeatMonitor: Sendable {
         self.peers[node].map { self.clock - $0.acknowledgedAt > self.configuration.probeTimeout } ?? false
     }
 
-    /// Whether a member is silent for unusually long, or sends but does not acknowledge.
+    /// Returns whether a member has been silent for unusually long, or sends data but does not acknowledge heartbeats.
     func hasFailed(_ node: NodeID) -> Bool {
         guard let peer = self.peers[node] else { return false }
         return peer.detector.phi(at: self.clock) >= self.configuration.phiThreshold
@@ -84,7 +89,9 @@ struct HeartbeatMonitor: Sendable {
         self.peers.first { $0.value.relayed.contains(sequence) }?.key
     }
 
-    /// Accepts each sequence once, so a replayed acknowledgement is no sign of life.
+    /// Records the acknowledgement of a relayed heartbeat.
+    ///
+    /// Each sequence number is accepted once, so a replay has no effect.
     mutating func noteRelayedAcknowledgement(_ sequence: UInt64, from node: NodeID) {
         self.peers[node]?.relayed.removeAll { $0 <= sequence }
         self.peers[node]?.reachableAt = self.clock

@@ -1,11 +1,11 @@
 package import CoreTypes
 
-/// A node, and which of its lives: as of a replica.
+/// The identity of a member: a node and its incarnation, as for a replica.
 package typealias NodeID = ReplicaID
 
-/// Proof of the member that made a statement, which other members relay unchanged.
+/// A signature that proves which member created a record, and that other members relay unchanged.
 ///
-/// The core treats it as opaque. The shell signs what this member originates, and verifies what it receives.
+/// The gossip core treats it as opaque. The I/O layer signs what this member originates, and verifies what it receives.
 package struct OriginSignature: Hashable, Sendable {
     package var certificate: [UInt8]
     package var bytes: [UInt8]
@@ -16,12 +16,16 @@ package struct OriginSignature: Hashable, Sendable {
     }
 }
 
-/// A probe that another member relays: signed by the requester on its way out, and by the target on its way back.
+/// A probe that another member relays.
+///
+/// The requester signs the request, and the target signs the response.
 package struct RelayedProbe: Hashable, Sendable {
     package var requester: NodeID
     package var target: NodeID
 
-    /// The requester uses each sequence once, and starts at a random one.
+    /// The sequence number of the probe.
+    ///
+    /// The requester starts at a random number and uses each one once.
     package var sequence: UInt64
     package var signature: OriginSignature?
 
@@ -33,25 +37,29 @@ package struct RelayedProbe: Hashable, Sendable {
     }
 }
 
-/// What is known of a member.
+/// The gossiped state of a member.
 package struct MemberRecord: Hashable, Sendable {
     package enum Status: UInt8, Hashable, Sendable {
         case alive
-        /// Somebody got no answer; it may refute that.
+        /// The member failed to respond to a probe, and can still refute the suspicion.
         case suspect
-        /// Nobody refuted that in time. Whether it is taken out of the cluster the voters decide; it is asked on, for ever.
+        /// The suspicion was not refuted in time.
+        ///
+        /// The member is still probed indefinitely, and the voters decide whether to remove it.
         case unreachable
-        /// It said that it goes, and doesn't come back in this life.
+        /// The member announced that it is leaving, and this incarnation will not return.
         case left
     }
 
     package var id: NodeID
     package var status: Status
 
-    /// Only the member itself raises it, to refute what is said about it (SWIM's incarnation).
+    /// A counter that only the member itself increases, to refute accusations (SWIM's incarnation number).
     package var refutation: UInt64
 
-    /// Who got no answer: several such are better evidence than one that many repeat.
+    /// The member that got no response.
+    ///
+    /// Several independent accusers are better evidence than one whose accusation is repeated.
     package var accuser: NodeID?
 
     /// The signature of the record's ``origin``.
@@ -59,7 +67,7 @@ package struct MemberRecord: Hashable, Sendable {
 
     var isAccusation: Bool { self.status == .suspect || self.status == .unreachable }
 
-    /// The only member that may make this record: the accuser for an accusation, and otherwise the member itself.
+    /// The only member that may create this record: the accuser for an accusation, and otherwise the member itself.
     package var origin: NodeID? { self.isAccusation ? self.accuser : self.id }
 
     package init(id: NodeID, status: Status = .alive, refutation: UInt64 = 0, accuser: NodeID? = nil) {
@@ -69,8 +77,9 @@ package struct MemberRecord: Hashable, Sendable {
         self.accuser = accuser
     }
 
-    /// Whether this is newer than another record of the same member: a later refutation, or, of equal ones, the worse news
-    /// (SWIM §4.2).
+    /// Returns whether this record supersedes another record of the same member.
+    ///
+    /// A higher refutation number wins, and for equal numbers the worse status wins (SWIM §4.2).
     package func overrides(_ other: MemberRecord) -> Bool {
         if self.status == .left || other.status == .left { return self.status == .left && other.status != .left }
         if self.refutation != other.refutation { return self.refutation > other.refutation }
@@ -78,16 +87,18 @@ package struct MemberRecord: Hashable, Sendable {
     }
 }
 
-/// What members say to each other; each message carries some updates.
+/// A message between members, which also carries membership updates.
 package struct GossipMessage: Hashable, Sendable {
     package enum Body: Hashable, Sendable {
         case ping(sequence: UInt64)
         case acknowledgement(sequence: UInt64)
-        /// Asks somebody else to probe a member.
+        /// Asks another member to probe a target.
         case pingRequest(target: NodeID, sequence: UInt64)
-        /// The asked one got no answer either; that it says so shows that the one who asked is well (Lifeguard, LHA-Probe).
+        /// The indirect probe also failed.
+        ///
+        /// Receiving this shows the requester that it is healthy itself (Lifeguard, LHA-Probe).
         case negativeAcknowledgement(sequence: UInt64)
-        /// Everything one knows, for everything the other knows.
+        /// A full exchange of membership state.
         case sync(isAnswer: Bool)
     }
 

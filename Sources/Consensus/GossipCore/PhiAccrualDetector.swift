@@ -1,21 +1,22 @@
 import Glibc
 
-/// How unusual a silence is, given how long silences were: phi is the negative logarithm, to base ten, of the chance that a
-/// sign of life still comes.
+/// A failure detector that measures how unusual a silence is, given the previous heartbeat intervals.
+///
+/// Phi is the negative base-10 logarithm of the probability that a heartbeat will still arrive.
 ///
 /// Source: Hayashibara et al., "The φ Accrual Failure Detector", SRDS 2004; the logistic approximation of the normal
-/// distribution is that of Akka.
+/// distribution is the one that Akka uses.
 package struct PhiAccrualDetector: Hashable, Sendable {
-    /// Intervals that are remembered.
+    /// The number of intervals that are remembered.
     private static let sampleLimit = 1_000
 
-    /// Milliseconds: no network is so regular that less would be unusual.
+    /// The minimum standard deviation in milliseconds, because smaller variations are normal on any network.
     private static let deviationMinimum = 100.0
 
-    /// Milliseconds that are forgiven: a collection of garbage elsewhere, a busy processor.
+    /// The delay in milliseconds that is tolerated, for causes such as garbage collection or a busy processor.
     private let toleratedPause: Double
 
-    /// Longer intervals are recorded as this, so that one of them cannot disable the detector.
+    /// The cap on a recorded interval, so that one long interval cannot disable the detector.
     private let intervalLimit: Int64
     private var samples: [Int64] = []
     private var oldest = 0
@@ -23,10 +24,10 @@ package struct PhiAccrualDetector: Hashable, Sendable {
     private var squares: Int64 = 0
     private var lastHeartbeat: Int64?
 
-    /// When the current silence began.
+    /// The time at which the current silence started.
     private var last: Int64?
 
-    /// Begins as if signs of life had come about every `expectedInterval` milliseconds.
+    /// Creates a detector that assumes that heartbeats have arrived about every `expectedInterval` milliseconds.
     package init(expectedInterval: Int64, toleratedPause: Int64 = 3_000) {
         self.toleratedPause = Double(toleratedPause)
         self.intervalLimit = 10 * expectedInterval
@@ -65,7 +66,7 @@ package struct PhiAccrualDetector: Hashable, Sendable {
         self.squares += interval * interval
     }
 
-    /// 0 before the first sign of life.
+    /// Returns the suspicion level, which is 0 before the first activity.
     package func phi(at now: Int64) -> Double {
         guard let last = self.last else { return 0 }
         let count = Double(self.samples.count)

@@ -1,6 +1,8 @@
 import CoreTypes
 
-/// How long a suspect has to refute: the longer, the fewer others suspect it too.
+/// The timer within which a suspected member must refute.
+///
+/// It gets shorter as other members confirm the suspicion.
 ///
 /// Source: Lifeguard, §IV-B (LHA-Suspicion).
 struct Suspicion: Hashable, Sendable {
@@ -8,10 +10,10 @@ struct Suspicion: Hashable, Sendable {
     let minimum: Int64
     let maximum: Int64
 
-    /// Confirmations from which the shortest time counts.
+    /// The number of confirmations at which the minimum duration applies.
     let expectedCount: Int
 
-    /// Others that suspect it independently.
+    /// The other members that suspect the member independently.
     private(set) var confirmers: Set<NodeID>
     private let accuser: NodeID
 
@@ -21,7 +23,7 @@ struct Suspicion: Hashable, Sendable {
         self.confirmers = []
         self.minimum = Self.duration(memberCount, configuration)
         self.maximum = self.minimum * configuration.suspicionFactorMaximum
-        // The suspect and this member confirm nothing.
+        // Neither the suspect nor this member can confirm the suspicion.
         self.expectedCount = max(0, min(Int(configuration.suspicionMultiplier) - 2, memberCount - 2))
     }
 
@@ -30,7 +32,7 @@ struct Suspicion: Hashable, Sendable {
         return Int64(Double(configuration.suspicionMultiplier * configuration.probeInterval) * scale)
     }
 
-    /// - Returns: Whether that is news.
+    /// Records a confirmation, and returns whether it is new and was counted.
     @discardableResult
     mutating func confirm(_ member: NodeID) -> Bool {
         guard member != self.accuser, self.confirmers.count < self.expectedCount else { return false }

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// Records that go along with messages, those first that went the fewest times.
+/// A queue of records to attach to outgoing messages, with the least transmitted first.
 struct UpdateQueue: Sendable {
     private struct Entry: Sendable {
         var record: MemberRecord
@@ -9,21 +9,21 @@ struct UpdateQueue: Sendable {
 
     private let limit: Int
 
-    /// One for each member.
+    /// The queued records, at most one per member.
     private var entries: [Entry] = []
 
     init(limit: Int) {
         self.limit = limit
     }
 
-    /// A newer record takes the place of an older one, and goes out from the beginning.
+    /// Adds a record with a transmission count of zero, replacing any older record of the same member.
     mutating func add(_ record: MemberRecord) {
         self.entries.removeAll { $0.record.id == record.id }
         guard self.entries.count < self.limit else { return }
         self.entries.insert(Entry(record: record), at: 0)
     }
 
-    /// Up to `count` of them, each of which goes `times` times in all.
+    /// Returns up to `count` records to send, and drops those that have then been sent `times` times.
     mutating func take(_ count: Int, times: Int) -> [MemberRecord] {
         self.entries.sort { $0.sentCount < $1.sentCount }
         let taken = self.entries.prefix(count).map(\.record)

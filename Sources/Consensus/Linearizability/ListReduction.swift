@@ -1,8 +1,8 @@
-/// Leaves out what a list doesn't need to fail.
+/// A minimiser that removes elements from a failing list for as long as it still fails (delta debugging).
 ///
 /// Source: Zeller, Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002.
 package struct ListReduction {
-    /// Lists that are tried at most.
+    /// The maximum number of lists to try.
     package let tryLimit: Int
     package private(set) var tryCount = 0
 
@@ -10,9 +10,11 @@ package struct ListReduction {
         self.tryLimit = tryLimit
     }
 
-    /// The smallest part of a failing list that was found to fail as well: with enough tries, all of it is needed.
+    /// Returns the smallest sublist found that still fails.
     ///
-    /// `fails`: Asked for lists without some elements.
+    /// Given enough tries, every element of it is necessary.
+    ///
+    /// `fails` is called with candidate sublists.
     package mutating func reduce<Element>(_ list: [Element], fails: ([Element]) -> Bool) -> [Element] {
         var list = list
         var partCount = 2

@@ -1,13 +1,13 @@
 import CoreTypes
 
-/// What a leader knows about one other member.
+/// The leader's replication state for one other member.
 struct FollowerProgress: Sendable {
     enum State: Hashable, Sendable {
-        /// Where the logs agree isn't known: one request at a time asks for it.
+        /// The point up to which the logs match is unknown, and the leader searches for it with one request at a time.
         case probe
-        /// Requests follow each other without waiting for answers.
+        /// Requests are pipelined without waiting for replies.
         case replicate
-        /// What it needs is gone from the log.
+        /// The entries that the follower needs have been discarded from the log, so it is receiving a snapshot.
         case snapshot(SnapshotTransfer)
     }
 
@@ -26,26 +26,28 @@ struct FollowerProgress: Sendable {
     let session: ReplicationSession
     var state = State.probe
 
-    /// It holds the log through this index, durably.
+    /// The highest index that the follower is known to have stored durably.
     var matchIndex = LogIndex.zero
     var nextIndex: LogIndex
 
-    /// A probe is on its way.
+    /// Whether a probe is in flight.
     var isProbeSent = false
 
-    /// What the probe carried: it needn't be sent again when the probe is answered.
+    /// The last index that the probe carried.
+    ///
+    /// Those entries need not be sent again once the probe is accepted.
     private var probeThrough = LogIndex.zero
 
-    /// Requests that weren't answered, in order.
+    /// The unacknowledged requests, in order.
     private(set) var inflight: [Inflight] = []
     private(set) var inflightBytes = 0
 
     var heardAt: Int64
 
-    /// It was told by itself that the log is committed through this index.
+    /// The highest commit index that was sent to the follower in a dedicated notification.
     var toldCommit = LogIndex.zero
 
-    /// The newest round of heartbeats that it answered.
+    /// The latest heartbeat round that the follower acknowledged.
     var answeredRound: UInt64 = 0
 
     init(id: ReplicaID, session: ReplicationSession, nextIndex: LogIndex, now: Int64) {
@@ -76,13 +78,15 @@ struct FollowerProgress: Sendable {
         self.probeThrough = index
     }
 
-    /// Everything through `index` was answered.
+    /// Removes the acknowledged requests up to and including `index`.
     mutating func release(through index: LogIndex) {
         let count = self.inflight.prefix { $0.through <= index }.count
         self.drop(count)
     }
 
-    /// One request may have been lost: room for another, whose answer will tell.
+    /// Frees the slot of the oldest request, which may have been lost.
+    ///
+    /// The reply to the next request will reveal that.
     mutating func releaseOldest() { self.drop(min(1, self.inflight.count)) }
 
     mutating func becomeProbe(next: LogIndex) {

@@ -1,6 +1,8 @@
 import CoreTypes
 
-/// What only a leader keeps; it begins empty with each term.
+/// The state that only a leader keeps.
+///
+/// It starts empty in each term.
 struct Leadership: Sendable {
     /// A group of reads that one round of heartbeats confirms.
     struct ReadBatch: Sendable {
@@ -15,20 +17,23 @@ struct Leadership: Sendable {
         var isAsked = false
     }
 
-    /// Every other member, in ascending order.
+    /// The progress of every other member, in ascending order of ID.
     var followers: [FollowerProgress] = []
     var sessionCount: UInt64 = 0
     var heartbeatDeadline: Int64 = 0
     var quorumDeadline: Int64 = 0
 
-    /// Of entries of this term that aren't committed.
+    /// The total size of this term's uncommitted entries.
     var uncommittedBytes = 0
 
-    /// The first entry of this term; once it is committed, the leader knows what is (Raft §8).
+    /// The index of this term's first entry.
+    ///
+    /// Once it is committed, the leader knows the commit index (Raft §8).
     var firstIndex = LogIndex.zero
     var transfer: Transfer?
 
-    // Reads: those that wait for a round, the one on its way, and those that wait for their index to be applied.
+    // Reads pass through three stages: waiting for a heartbeat round, being confirmed by one, and waiting for their
+    // index to be applied.
     var round: UInt64 = 0
     var openReads: [ReadID] = []
     var confirming: ReadBatch?
@@ -39,12 +44,12 @@ struct Leadership: Sendable {
     }
 }
 
-/// A proposal of this replica whose outcome wasn't told.
+/// A proposal of this replica whose outcome has not been reported yet.
 struct PendingProposal: Sendable {
     let id: ProposalID
     let position: LogPosition
     let byteCount: Int
 
-    /// It is complete only when the joint configuration it began with has been left.
+    /// Whether the proposal entered a joint configuration, and so completes only when that configuration has been left.
     var isJoint = false
 }

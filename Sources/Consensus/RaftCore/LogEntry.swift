@@ -3,11 +3,13 @@ package import CoreTypes
 /// One entry of the replicated log.
 package struct LogEntry: Hashable, Sendable {
     package enum Payload: Hashable, Sendable {
-        /// A new leader's first entry: committing it commits everything before it (Raft §8).
+        /// A new leader's first entry.
+        ///
+        /// Committing it commits all earlier entries (Raft §8).
         case empty
-        /// What the state machine applies; the core never looks into it.
+        /// A command for the state machine, which is opaque to the Raft core.
         case command([UInt8])
-        /// Takes effect at a replica as soon as its log holds it (Raft §6).
+        /// A membership, which takes effect on a replica as soon as it is in that replica's log (Raft §6).
         case membership(Membership)
     }
 
@@ -23,7 +25,7 @@ package struct LogEntry: Hashable, Sendable {
 
     package var position: LogPosition { LogPosition(term: self.term, index: self.index) }
 
-    /// What it counts against limits: its payload and a fixed share for index, term and framing.
+    /// The size that is charged against limits: the payload plus a fixed overhead for index, term and framing.
     package var byteCount: Int {
         switch self.payload {
         case .empty: 32
@@ -33,15 +35,15 @@ package struct LogEntry: Hashable, Sendable {
     }
 }
 
-/// What must survive a crash besides the log.
+/// The state, other than the log, that must survive a crash.
 package struct HardState: Hashable, Sendable {
     package var term = Term.zero
     package var votedFor: ReplicaID?
 
-    /// The end of the log as it was before a part of it was found damaged; nil when nothing is missing.
+    /// The end of the log before part of it was found damaged, or nil if nothing is missing.
     ///
-    /// A replica votes as if its log still ended there, and doesn't campaign before its log is as up to date again: what
-    /// it acknowledged then may be committed because of it.
+    /// The replica votes as if its log still ended there, and does not campaign until its log has caught up, because
+    /// entries may have been committed on the strength of its acknowledgements.
     package var repairFloor: LogPosition?
 
     package init(term: Term = .zero, votedFor: ReplicaID? = nil, repairFloor: LogPosition? = nil) {
@@ -51,7 +53,9 @@ package struct HardState: Hashable, Sendable {
     }
 }
 
-/// The number of a write to storage, from 1, in the order in which they must become durable.
+/// The sequence number of a write to storage, starting at 1.
+///
+/// Writes must become durable in this order.
 package struct WriteID: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt64
 
@@ -72,19 +76,19 @@ package struct WriteID: RawRepresentable, Hashable, Comparable, Sendable {
 
 /// One write to a replica's storage.
 ///
-/// Within it, the hard state becomes durable before the entries, which may be of its term.
+/// The hard state must become durable before the entries, because they may belong to its term.
 package struct LogWrite: Hashable, Sendable {
     package var id: WriteID
 
-    /// Nil: unchanged.
+    /// The new hard state, or nil if it is unchanged.
     package var hardState: HardState?
 
-    /// The log from the first of them on: whatever was stored at these indexes or behind them is replaced.
+    /// The entries to append, which replace anything stored at or after their first index.
     ///
-    /// Those that the log was told meanwhile to discard are left out.
+    /// Entries that the log has since been asked to discard are skipped.
     package var entries: [LogEntry]
 
-    /// The log is empty from here on, behind the snapshot that was installed.
+    /// If set, the position of an installed snapshot, after which the log restarts empty.
     package var reset: LogPosition?
 
     package init(id: WriteID, hardState: HardState? = nil, entries: [LogEntry] = [], reset: LogPosition? = nil) {
@@ -95,11 +99,11 @@ package struct LogWrite: Hashable, Sendable {
     }
 }
 
-/// What a snapshot stands for: the log through `position`.
+/// The description of a snapshot, which replaces the log up to and including `position`.
 package struct SnapshotMetadata: Hashable, Sendable {
     package var position: LogPosition
 
-    /// The one in force at `position`.
+    /// The membership in effect at `position`.
     package var membership: Membership
     package var byteCount: Int
 
@@ -110,35 +114,38 @@ package struct SnapshotMetadata: Hashable, Sendable {
     }
 }
 
-/// What a replica's storage holds when it starts.
+/// The contents of a replica's storage at startup.
 package struct RecoveredState: Hashable, Sendable {
     package var hardState = HardState()
 
-    /// The newest complete one; nil before the first, and after one was found damaged.
+    /// The newest complete snapshot, or nil if there is none yet or it was found damaged.
     package var snapshot: SnapshotMetadata?
 
-    /// The log's intact part, in order and without gaps, cut off at the first damaged entry.
+    /// The intact part of the log, in order and without gaps, truncated at the first damaged entry.
     package var entries: [LogEntry] = []
 
-    /// The index that the state machine stored together with its state; at least the snapshot's.
+    /// The index that the state machine stored with its state, which is at least the snapshot's index.
     ///
-    /// If the log was damaged before it, entries through it are applied again: the state machine skips those.
+    /// If the log was damaged before this index, the entries up to it are applied again and the state machine skips
+    /// them.
     package var appliedIndex = LogIndex.zero
 
-    /// What the log's files take, which is far more than its entries where many processes began one each.
+    /// The total size of the log files.
+    ///
+    /// It can far exceed the size of the entries after many restarts, each of which starts a new file.
     package var logByteCount = 0
 
-    /// Where the log ended if something before its end was found damaged or missing; nil when it is intact.
+    /// The former end of the log if an earlier part was found damaged or missing, or nil if the log is intact.
     ///
-    /// A torn tail, which was never acknowledged, isn't damage. If the end isn't known, the highest position that it can
-    /// have been: the hard state's term and the largest index.
+    /// A torn tail was never acknowledged and is not damage. If the end is unknown, this is the highest possible
+    /// position: the hard state's term and the largest index.
     package var damagedEnd: LogPosition?
 
     package init() {}
 
-    /// What storage must hold before the first start of a replica that founds a group: the same at each of them.
+    /// Returns the initial storage contents of a founding replica, which are the same for all founders of a group.
     ///
-    /// The membership is an entry like any other, so that a log without a snapshot is complete.
+    /// The membership is an ordinary entry, so that a log without a snapshot is complete.
     package static func founding(_ membership: Membership) -> RecoveredState {
         var state = RecoveredState()
         let first = Term.zero.next()

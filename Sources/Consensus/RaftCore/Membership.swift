@@ -1,16 +1,23 @@
 package import CoreTypes
 
-/// Who votes and who only follows: one configuration of a group in the sense of Raft §6.
+/// The voters and learners of a group, which Raft §6 calls a configuration.
 ///
-/// While `outgoingVoters` isn't empty, it is joint: a decision needs a majority of both sets of voters.
+/// The configuration is joint while `outgoingVoters` is not empty, and a decision then needs a majority of both sets of
+/// voters.
 package struct Membership: Hashable, Sendable {
-    /// In ascending order, like all three.
+    /// The voters.
+    ///
+    /// All three lists are in ascending order.
     package private(set) var voters: [ReplicaID]
 
-    /// The voters of the configuration that is being left; empty unless it is joint.
+    /// The voters of the old configuration.
+    ///
+    /// This is empty unless the configuration is joint.
     package private(set) var outgoingVoters: [ReplicaID]
 
-    /// Get the log and count for nothing; one that is still an outgoing voter is a learner once the change is complete.
+    /// The members that receive the log but do not vote.
+    ///
+    /// One that is still an outgoing voter becomes a learner when the change completes.
     package private(set) var learners: [ReplicaID]
 
     package init(voters: [ReplicaID], learners: [ReplicaID] = []) {
@@ -23,12 +30,12 @@ package struct Membership: Hashable, Sendable {
         self.learners = Self.unique(learners).filter { !voters.contains($0) }
     }
 
-    /// Nobody: what a replica knows that waits to be added to a group.
+    /// The empty membership of a replica that is waiting to be added to a group.
     package static let unknown = Membership(voters: [])
 
     package var isJoint: Bool { !self.outgoingVoters.isEmpty }
 
-    /// Everybody who gets the log, in ascending order.
+    /// All members that receive the log, in ascending order.
     package var members: [ReplicaID] {
         if self.outgoingVoters.isEmpty && self.learners.isEmpty { return self.voters }
         return Self.unique(self.voters + self.outgoingVoters + self.learners)
@@ -42,18 +49,19 @@ package struct Membership: Hashable, Sendable {
         self.isVoter(replica) || self.learners.contains(replica)
     }
 
-    /// Whether those for whom `agrees` holds decide: a majority, and of both sets of voters while it is joint.
+    /// Returns whether the voters that satisfy `agrees` form a majority, and do so in both sets if the configuration is
+    /// joint.
     ///
-    /// Nobody decides in a membership without voters.
+    /// A membership without voters never has a quorum.
     package func hasQuorum(_ agrees: (ReplicaID) -> Bool) -> Bool {
         Self.hasMajority(self.voters, agrees)
             && (self.outgoingVoters.isEmpty || Self.hasMajority(self.outgoingVoters, agrees))
     }
 
-    /// What a leader appends to get from here to `target`; nil if nothing changes.
+    /// Returns the membership that a leader appends to move towards `target`, or nil if nothing changes.
     ///
-    /// One voter more or less is safe in one step, as every two majorities then overlap (Ongaro's thesis §4.1); everything
-    /// else goes through a joint configuration (§4.3).
+    /// Adding or removing one voter is safe in one step, because any two majorities then overlap (Ongaro's thesis
+    /// §4.1). Any other change goes through a joint configuration (§4.3).
     package func step(towards target: Membership) -> Membership? {
         guard target.voters != self.voters || target.learners != self.learners else { return nil }
         let difference = Set(self.voters).symmetricDifference(target.voters)
@@ -61,7 +69,7 @@ package struct Membership: Hashable, Sendable {
         return Membership(voters: target.voters, outgoingVoters: self.voters, learners: target.learners)
     }
 
-    /// The configuration behind a joint one.
+    /// Returns the configuration that follows a joint one.
     package func leavingJoint() -> Membership {
         Membership(voters: self.voters, learners: self.learners)
     }
@@ -80,7 +88,7 @@ package struct Membership: Hashable, Sendable {
 }
 
 extension Membership {
-    /// Turns a voter into a learner, whatever else it was: what a wrongly restored snapshot did (planted bug 10).
+    /// Turns a replica into a learner regardless of its role, to simulate a wrongly restored snapshot (planted bug 10).
     func demoting(_ replica: ReplicaID) -> Membership {
         Membership(
             voters: self.voters.filter { $0 != replica },
@@ -90,31 +98,34 @@ extension Membership {
     }
 }
 
-/// The memberships that a log holds, with the index from which each is in force.
+/// The memberships in a log, each with the index from which it is in effect.
 struct MembershipHistory: Sendable {
     struct Element: Sendable {
         var index: LogIndex
         var membership: Membership
     }
 
-    /// In ascending order of index; never empty: the first is the snapshot's.
+    /// The memberships in ascending order of index.
+    ///
+    /// The first is the snapshot's, so the array is never empty.
     private(set) var elements: [Element]
 
     init(_ membership: Membership, from index: LogIndex) {
         self.elements = [Element(index: index, membership: membership)]
     }
 
-    /// The newest, committed or not: it is the one in force (Raft §6).
+    /// The newest membership, which is in effect whether or not it is committed (Raft §6).
     var current: Membership { self.elements[self.elements.count - 1].membership }
     var currentIndex: LogIndex { self.elements[self.elements.count - 1].index }
 
-    /// Whether a replica votes in the newest, or in one before it that may still come back: all from `index` on.
+    /// Returns whether a replica is a voter in any membership in effect at or after `index`, including those that a
+    /// truncation could restore.
     func mayVote(_ replica: ReplicaID, from index: LogIndex) -> Bool {
         let first = self.elements.lastIndex { $0.index <= index } ?? 0
         return self.elements[first...].contains { $0.membership.isVoter(replica) }
     }
 
-    /// The one that is in force at an index.
+    /// Returns the membership in effect at an index.
     func membership(at index: LogIndex) -> Membership {
         self.elements.last { $0.index <= index }?.membership ?? self.elements[0].membership
     }
@@ -123,12 +134,12 @@ struct MembershipHistory: Sendable {
         self.elements.append(Element(index: index, membership: membership))
     }
 
-    /// The log was cut off: what it held from `index` on never was.
+    /// Removes the memberships at or after `index`, after the log was truncated there.
     mutating func truncate(from index: LogIndex) {
         while self.elements.count > 1, self.currentIndex >= index { self.elements.removeLast() }
     }
 
-    /// A snapshot stands for the log through `index`.
+    /// Removes the memberships that a snapshot through `index` has made obsolete.
     mutating func discard(through index: LogIndex) {
         while self.elements.count > 1, self.elements[1].index <= index { self.elements.removeFirst() }
     }

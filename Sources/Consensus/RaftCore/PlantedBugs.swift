@@ -1,6 +1,8 @@
-/// Bugs that Raft implementations had, planted on purpose: a simulation that doesn't find them would not find others.
+/// Known bugs from other Raft implementations, which can be enabled deliberately to check that the simulation finds
+/// them.
 ///
-/// Each is checked at one place of the core, or of the storage. The numbers are those of the list that the simulator is measured by.
+/// Each flag is tested at one point in the core or the storage. The numbers refer to the list by which the simulator is
+/// evaluated.
 package struct PlantedBugs: OptionSet, Hashable, Sendable {
     package let rawValue: UInt32
 
@@ -8,59 +10,59 @@ package struct PlantedBugs: OptionSet, Hashable, Sendable {
         self.rawValue = rawValue
     }
 
-    /// 1: a membership change is taken before the leader has committed an entry of its term.
+    /// Bug 1: the leader accepts a membership change before it has committed an entry of its term.
     ///
     /// Source: Ongaro, "Bug in single-server membership changes", raft-dev, 2015.
     package static let changesMembershipEarly = PlantedBugs(rawValue: 1 << 1)
 
-    /// 2: entries of older terms are committed by counting replicas (Raft figure 8).
+    /// Bug 2: entries of older terms are committed by counting replicas (Raft figure 8).
     package static let commitsOlderTerms = PlantedBugs(rawValue: 1 << 2)
 
-    /// 3: a read is answered without asking a quorum whether this is still the leader.
+    /// Bug 3: the leader serves a read without confirming its leadership with a quorum.
     package static let readsWithoutQuorum = PlantedBugs(rawValue: 1 << 3)
 
-    /// 4: a replica that doesn't know that it became a voter refuses to vote.
+    /// Bug 4: a replica that does not know that it has become a voter refuses to vote.
     package static let learnerRefusesVote = PlantedBugs(rawValue: 1 << 4)
 
-    /// 5: a leader of an older term gets no answer, so that it never learns of a newer term.
+    /// Bug 5: a leader of an older term gets no reply, so it never learns of the newer term.
     package static let ignoresOlderLeader = PlantedBugs(rawValue: 1 << 5)
 
-    /// 6: where a follower is probed counts as what it is known to hold.
+    /// Bug 6: the index at which a follower is probed is treated as its match index.
     package static let probeCountsAsMatch = PlantedBugs(rawValue: 1 << 6)
 
-    /// 7: the quorum's index is read from a list that isn't sorted.
+    /// Bug 7: the quorum index is read from an unsorted list.
     package static let quorumOfUnsorted = PlantedBugs(rawValue: 1 << 7)
 
-    /// 8: answers of an earlier replication session are taken for answers of this one.
+    /// Bug 8: replies from an earlier replication session are accepted in the current one.
     package static let ignoresSessions = PlantedBugs(rawValue: 1 << 8)
 
-    /// 9: a replica that is removed leaves before the removal is committed, and doesn't stand for election any more.
+    /// Bug 9: a removed replica leaves before its removal is committed, and no longer stands for election.
     package static let leavesBeforeCommit = PlantedBugs(rawValue: 1 << 9)
 
-    /// 10: a voter that installs a snapshot takes itself for a learner.
+    /// Bug 10: a voter that installs a snapshot considers itself a learner.
     package static let snapshotDemotesVoter = PlantedBugs(rawValue: 1 << 10)
 
-    /// 11: a replica that lost its disk comes back under its old identity.
+    /// Bug 11: a replica that lost its disk rejoins under its old identity.
     package static let wipedKeepsIdentity = PlantedBugs(rawValue: 1 << 11)
 
-    /// 12: what lies behind the entries of an append request is deleted, conflict or not.
+    /// Bug 12: the log is truncated after the entries of an append request even if there is no conflict.
     package static let truncatesWithoutConflict = PlantedBugs(rawValue: 1 << 12)
 
-    /// 13: a write's acknowledgement counts for entries that have replaced those it wrote.
+    /// Bug 13: the acknowledgement of a write is credited to entries that have since replaced the written ones.
     package static let acknowledgesReplacedEntries = PlantedBugs(rawValue: 1 << 13)
 
-    /// 14: votes are granted against a leader that is heard.
+    /// Bug 14: votes are granted although the current leader is in contact.
     package static let ignoresLeaderContact = PlantedBugs(rawValue: 1 << 14)
 
-    /// 15: a new leader answers reads before it has committed an entry of its term.
+    /// Bug 15: a new leader serves reads before it has committed an entry of its term.
     package static let freshLeaderReads = PlantedBugs(rawValue: 1 << 15)
 
-    /// 16: a log that is opened behind a failed sync counts what only the page cache has as durable.
+    /// Bug 16: a log that is reopened after a failed sync treats data that is only in the page cache as durable.
     ///
     /// Source: Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020.
     package static let trustsPageCache = PlantedBugs(rawValue: 1 << 16)
 
-    /// All of them, each by its name.
+    /// All the bugs with their names.
     package static let catalogue: [(name: String, bug: PlantedBugs)] = [
         ("changes-membership-early", .changesMembershipEarly),
         ("commits-older-terms", .commitsOlderTerms),

@@ -1,60 +1,88 @@
-/// The times and limits of a replica; times in milliseconds of a clock that never goes back.
+/// The timeouts and limits of a replica.
+///
+/// Times are in milliseconds of a monotonic clock.
 package struct RaftConfiguration: Hashable, Sendable {
-    /// A follower that hears nothing campaigns after this long to twice as long.
+    /// The minimum time without contact from a leader before a follower campaigns.
+    ///
+    /// The actual timeout is up to twice as long.
     package var electionTimeout: Int64 = 150
 
-    /// From one heartbeat of a leader to the next; several must fit into `electionTimeout`.
+    /// The interval between a leader's heartbeats.
+    ///
+    /// Several must fit into `electionTimeout`.
     package var heartbeatInterval: Int64 = 50
 
-    /// Whether followers hear at once what is committed, and don't wait for the next entry or heartbeat: for groups whose
-    /// members all work on what they have.
+    /// Whether followers are notified of a commit immediately instead of with the next entry or heartbeat.
+    ///
+    /// This is for groups whose members all work on their local state.
     package var tellsCommits = false
 
-    /// A leader one of whose writes isn't durable after this long gives up its role, and nobody campaigns meanwhile.
+    /// The time after which a write that is still not durable makes a leader step down, and keeps a replica from
+    /// campaigning.
     package var storageStallLimit: Int64 = 2_000
 
-    /// Entries that a leader takes but that aren't committed; beyond, proposals are refused.
+    /// The maximum size of a leader's uncommitted entries.
+    ///
+    /// Further proposals are refused.
     package var uncommittedBytesLimit = 64 << 20
 
-    /// Of one append request; one entry is sent whatever its size.
+    /// The maximum number of entries and bytes in one append request.
+    ///
+    /// At least one entry is sent, whatever its size.
     package var entriesPerMessageLimit = 256
     package var messageBytesLimit = 1 << 20
 
-    /// Append requests that a follower hasn't answered; beyond, it gets no more of them.
+    /// The maximum number of unacknowledged append requests per follower.
     package var inflightMessagesLimit = 64
     package var inflightBytesLimit = 16 << 20
 
-    /// Of one apply effect; the next comes when those are applied.
+    /// The maximum number of entries in one apply effect.
+    ///
+    /// The next effect follows once they have been applied.
     package var entriesPerApplyLimit = 1_024
 
-    /// Of one chunk; the next is sent when it has come.
+    /// The size of a snapshot chunk.
+    ///
+    /// The next chunk is sent once the previous one has arrived.
     package var snapshotChunkBytes = 256 << 10
 
-    /// Applied entries behind the last snapshot, from which on a new one is saved.
+    /// The number of entries applied since the last snapshot at which a new snapshot is saved.
     package var snapshotThreshold = 10_000
 
-    /// The same in bytes, which the log takes in memory and on disk; a state that is larger lets its log grow as large.
+    /// The size of the entries applied since the last snapshot at which a new snapshot is saved.
+    ///
+    /// This bounds the log in memory and on disk. If the state is larger, the log may grow to the size of the state.
     package var snapshotBytesThreshold = 16 << 20
 
-    /// Entries that are kept though a snapshot stands for them: a follower a little behind needs no snapshot.
+    /// The number of entries that are kept although a snapshot covers them, so that a slightly lagging follower needs
+    /// no snapshot.
     ///
-    /// They take up to a quarter of the bytes from which on a snapshot is due.
+    /// They may take up to a quarter of the byte threshold for snapshots.
     package var trailingEntryCount = 1_000
 
-    /// Reads that wait for their index; beyond, they are refused.
+    /// The maximum number of pending reads.
+    ///
+    /// Further reads are refused.
     package var readsLimit = 4_096
 
-    /// Messages that wait for a write; beyond, they are dropped, as a network may do.
+    /// The maximum number of messages that wait for a write.
+    ///
+    /// Further messages are dropped, as a network might drop them.
     package var heldMessagesLimit = 1_024
 
-    /// Voters and learners of a group; a change beyond is refused.
+    /// The maximum number of voters and learners in a group.
+    ///
+    /// A change that exceeds it is refused.
     package var membersLimit = 31
 
-    /// Entries by which a replica that becomes a voter may be behind: one that isn't there yet counts for quorums, but
-    /// doesn't help to reach them (Ongaro's thesis §4.2.1).
+    /// The maximum number of entries by which a replica may lag when it becomes a voter.
+    ///
+    /// A lagging voter raises the quorum size without helping to reach a quorum (Ongaro's thesis §4.2.1).
     package var promotionLagLimit = 1_000
 
-    /// Defects for testing the tests; empty everywhere else.
+    /// The bugs to enable when testing the tests.
+    ///
+    /// It is empty otherwise.
     package var plantedBugs: PlantedBugs = []
 
     package init() {}

@@ -1,12 +1,16 @@
 import CoreTypes
 
-/// The log above the snapshot, in memory: no gaps, terms never fall.
+/// The in-memory log after the snapshot.
+///
+/// It has no gaps, and its terms never decrease.
 struct RaftLog: Sendable {
-    /// The entry before the first one that is held.
+    /// The position of the entry that precedes the first stored entry.
     private(set) var base: LogPosition
     private var entries: [LogEntry]
 
-    /// `entries` follow `base` without a gap.
+    /// Creates a log.
+    ///
+    /// `entries` must follow `base` without a gap.
     init(base: LogPosition, entries: [LogEntry] = []) {
         self.base = base
         self.entries = entries
@@ -19,7 +23,7 @@ struct RaftLog: Sendable {
 
     var lastIndex: LogIndex { LogIndex(rawValue: self.base.index.rawValue + UInt64(self.entries.count)) }
 
-    /// Nil before the base and behind the end: nothing is known about it.
+    /// Returns the term at an index, or nil if the index is before the base or after the last entry.
     func term(at index: LogIndex) -> Term? {
         if index == self.base.index { return self.base.term }
         guard index > self.base.index, index <= self.lastIndex else { return nil }
@@ -28,10 +32,10 @@ struct RaftLog: Sendable {
 
     func holds(_ position: LogPosition) -> Bool { self.term(at: position.index) == position.term }
 
-    /// The entry at an index that is held.
+    /// Returns the entry at an index, which must be in the log.
     func entry(at index: LogIndex) -> LogEntry { self.entries[self.offset(of: index)] }
 
-    /// Entries from `first` through `last`, as many as the limits allow, and one whatever its size.
+    /// Returns as many entries from `first` through `last` as the limits allow, but at least one whatever its size.
     func entries(from first: LogIndex, through last: LogIndex, countLimit: Int, bytesLimit: Int = .max) -> [LogEntry] {
         guard first <= last, first > self.base.index, first <= self.lastIndex else { return [] }
         let start = self.offset(of: first)
@@ -47,7 +51,9 @@ struct RaftLog: Sendable {
         return Array(self.entries[start..<stop])
     }
 
-    /// How many entries before and at an index that is held fit into the limits together.
+    /// Returns how many entries, counting back from `index` inclusive, fit within the limits.
+    ///
+    /// The index must be in the log.
     func entryCount(through index: LogIndex, countLimit: Int, bytesLimit: Int) -> Int {
         let end = self.offset(of: index) + 1
         var count = 0
@@ -60,8 +66,9 @@ struct RaftLog: Sendable {
         return count
     }
 
-    /// The newest position at or before `index` whose term is at most `term`: no later one can agree with a log that has
-    /// `term` at `index`.
+    /// Returns the newest position at or before `index` whose term is at most `term`.
+    ///
+    /// No later position can match a log that has `term` at `index`.
     ///
     /// - Complexity: linear in the number of entries of later terms.
     func lastPosition(before index: LogIndex, termAtMost term: Term) -> LogPosition {
@@ -80,14 +87,14 @@ struct RaftLog: Sendable {
         self.entries.removeSubrange(self.offset(of: index)...)
     }
 
-    /// Forgets what a snapshot stands for, through an index that is held.
+    /// Discards the entries through `index`, which a snapshot covers and which must be in the log.
     mutating func discard(through index: LogIndex) {
         guard index > self.base.index, let term = self.term(at: index) else { return }
         self.entries.removeSubrange(0...self.offset(of: index))
         self.base = LogPosition(term: term, index: index)
     }
 
-    /// Forgets everything: a snapshot through `base` is all there is.
+    /// Discards all entries, leaving only a snapshot through `base`.
     mutating func reset(to base: LogPosition) {
         self.entries = []
         self.base = base

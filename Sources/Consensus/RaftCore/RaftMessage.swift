@@ -1,11 +1,13 @@
 package import CoreTypes
 
-/// What replicas of one group tell each other.
+/// A message between the replicas of one group.
 package struct RaftMessage: Hashable, Sendable {
     package var sender: ReplicaID
     package var receiver: ReplicaID
 
-    /// The sender's term; of a pre-vote request and of a granted pre-vote, the term that is asked for.
+    /// The sender's term.
+    ///
+    /// In a pre-vote request or a granted pre-vote, it is the proposed term instead.
     package var term: Term
     package var body: Body
 
@@ -17,18 +19,23 @@ package struct RaftMessage: Hashable, Sendable {
     }
 
     package enum Body: Hashable, Sendable {
-        /// Whether an election would be won (Ongaro's thesis §9.6); nobody's term changes.
+        /// Asks whether the sender would win an election, without changing any term (Ongaro's thesis §9.6).
         case requestPreVote(lastEntry: LogPosition)
         case preVote(isGranted: Bool)
-        /// `isTransfer`: the leader itself asked for the election, so that it isn't a disruption.
+        /// Requests a vote.
+        ///
+        /// `isTransfer` means that the leader itself asked for the election, so it is not a disruption.
         case requestVote(lastEntry: LogPosition, isTransfer: Bool)
         case vote(isGranted: Bool)
         case append(AppendRequest)
         case appendAccepted(session: ReplicationSession, through: LogIndex)
-        /// `hint`: the newest position of the follower that can agree with the leader's log at or before `previous`.
+        /// Rejects an append request.
         ///
-        /// `hasLostEntries`: it has accepted nothing in this session since it started, so that what it accepted before may
-        /// be missing; it can't always tell a damaged end of its log from one that was never written.
+        /// `hint` is the follower's newest position at or before `previous` that can match the leader's log.
+        ///
+        /// `hasLostEntries` means that the follower has accepted nothing in this session since it started, so entries
+        /// that it accepted earlier may be missing. It cannot always distinguish a damaged end of its log from one that
+        /// was never written.
         case appendRejected(
             session: ReplicationSession,
             previous: LogIndex,
@@ -38,19 +45,20 @@ package struct RaftMessage: Hashable, Sendable {
         case heartbeat(session: ReplicationSession, commitIndex: LogIndex, round: UInt64)
         case heartbeatAnswer(session: ReplicationSession, round: UInt64)
         case snapshotChunk(SnapshotChunk)
-        /// How much of the snapshot at `position` has come.
+        /// Reports how many bytes of the snapshot at `position` have been received.
         case snapshotProgress(session: ReplicationSession, position: LogPosition, receivedBytes: Int)
-        /// The receiver leads a term that is over.
+        /// Notifies the receiver that the term that it leads is over.
         case newerTerm
-        /// Campaign now (thesis §3.10).
+        /// Instructs the receiver to campaign immediately (thesis §3.10).
         case timeoutNow
     }
 }
 
-/// Which span of a leader's replication to one follower a request or an answer belongs to.
+/// The identifier of a period of replication from a leader to one follower, carried by each request and reply.
 ///
-/// A new one begins with each term, when a follower that was removed is added again, and when one has lost entries: answers
-/// from before then say nothing about what it holds now. Within a session, what a follower holds only grows.
+/// A new session starts with each term, when a removed follower is added again, and when a follower has lost entries.
+/// Replies from earlier sessions do not reflect the follower's current log. Within a session, the follower's log only
+/// grows.
 package struct ReplicationSession: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt64
 
@@ -62,7 +70,7 @@ package struct ReplicationSession: RawRepresentable, Hashable, Sendable {
 package struct AppendRequest: Hashable, Sendable {
     package var session: ReplicationSession
 
-    /// The entry before the first of `entries`.
+    /// The position of the entry that precedes `entries`.
     package var previous: LogPosition
     package var entries: [LogEntry]
     package var commitIndex: LogIndex
@@ -79,7 +87,7 @@ package struct SnapshotChunk: Hashable, Sendable {
     package var session: ReplicationSession
     package var snapshot: SnapshotMetadata
 
-    /// Where in the snapshot `bytes` begin.
+    /// The offset of `bytes` in the snapshot.
     package var offset: Int
     package var bytes: [UInt8]
 

@@ -8,7 +8,9 @@ extension RaftReplica {
         self.electionGrace = grace
     }
 
-    /// A leader whose process has ended says nothing any more: waiting longer would only delay the next one.
+    /// Cancels the grace period if the lost member is the leader.
+    ///
+    /// Its process may have ended, so waiting would only delay the election.
     mutating func connectionLost(to member: ReplicaID) {
         guard member == self.leader, self.role == .follower else { return }
         self.electionDeadline -= self.electionGrace
@@ -21,14 +23,20 @@ extension RaftReplica {
         self.becomePreCandidate()
     }
 
-    /// One whose hard state isn't durable must wait: it would give up its term before anybody heard of it.
+    /// Whether the replica may campaign.
+    ///
+    /// It must wait while its hard state is not durable, or it would abandon its term before any other replica learned
+    /// of it.
     private var canCampaign: Bool {
         self.mayBeNeeded && self.hardState.repairFloor == nil && !self.isInstalling
             && self.storage.isHardStateDurable && !self.isStorageStalled
     }
 
-    /// A voter; one whose removal isn't committed, as nobody else may hold its entry; and whoever holds others up: its own
-    /// vote doesn't count then (thesis §4.2.2).
+    /// Whether the group may need this replica as a candidate.
+    ///
+    /// That is the case for a voter, for a replica whose removal is uncommitted (no other may have that entry), and for
+    /// one that has refused a candidate with an older log. In the last two cases its own vote is not counted (thesis
+    /// §4.2.2).
     private var mayBeNeeded: Bool {
         guard !self.configuration.plantedBugs.contains(.leavesBeforeCommit) else {
             return self.memberships.mayVote(self.id, from: self.memberships.currentIndex)
@@ -57,7 +65,7 @@ extension RaftReplica {
         for member in self.membership.members where member != self.id && self.membership.isVoter(member) {
             self.send(.requestVote(lastEntry: self.log.last, isTransfer: isTransfer), to: member)
         }
-        // The own vote counts when it is durable.
+        // The replica's own vote is counted once it is durable.
     }
 
     mutating func countVote(of voter: ReplicaID, isGranted: Bool) {
@@ -70,7 +78,7 @@ extension RaftReplica {
         }
     }
 
-    /// In a newer term, or in this one when another replica turned out to lead it.
+    /// Becomes a follower in a newer term, or in the current term if another replica turned out to lead it.
     mutating func becomeFollower(_ term: Term, leader: ReplicaID?) {
         if self.role == .leader { self.stopLeading() }
         if term > self.term {
@@ -78,7 +86,7 @@ extension RaftReplica {
                 $0.term = term
                 $0.votedFor = nil
             }
-            // Whatever waits was said by somebody who no longer is in that term: above all, that entries are accepted.
+            // Drop the pending messages of the old term, especially acknowledgements of entries.
             self.held.removeAll()
             self.owed = nil
         }
@@ -89,14 +97,16 @@ extension RaftReplica {
 
     // MARK: Voting
 
-    /// Whether a leader was heard so lately that nobody needs another one.
+    /// Whether a leader has been in contact so recently that no election is needed.
     private var isLeaderInContact: Bool {
         guard !self.configuration.plantedBugs.contains(.ignoresLeaderContact) else { return false }
         guard self.role != .leader else { return true }
         return self.leader != nil && self.now - self.leaderHeardAt < self.configuration.electionTimeout
     }
 
-    /// A request that disrupts a leader that is heard is ignored, whatever its term (thesis §4.2.3).
+    /// Returns whether a request would disrupt a leader that is in contact.
+    ///
+    /// Such a request is ignored whatever its term (thesis §4.2.3).
     func isDisruption(_ body: RaftMessage.Body) -> Bool {
         switch body {
         case .requestVote(_, let isTransfer): !isTransfer && self.isLeaderInContact
@@ -113,7 +123,9 @@ extension RaftReplica {
         self.send(.preVote(isGranted: isGranted), to: message.sender, term: isGranted ? message.term : self.term)
     }
 
-    /// Whether it is a voter by its own membership plays no role: the candidate's may be newer.
+    /// Replies to a vote request.
+    ///
+    /// The replica's own membership is irrelevant, because the candidate's may be newer.
     mutating func answerVote(_ message: RaftMessage, lastEntry: LogPosition) {
         let isFree = self.hardState.votedFor == message.sender || (self.hardState.votedFor == nil && self.leader == nil)
         let isGranted = isFree && self.isUpToDate(lastEntry) && self.knowsMayVote
@@ -128,10 +140,11 @@ extension RaftReplica {
         !self.configuration.plantedBugs.contains(.learnerRefusesVote) || self.membership.isVoter(self.id)
     }
 
-    /// Compared with what this replica's log ever held, not only with what is left of it.
+    /// Returns whether a candidate's log is at least as up to date as this replica's log has ever been, including lost
+    /// entries.
     ///
-    /// Whoever asks counts this replica as a voter. If it is refused for its log, nobody with that log may ever win, and this
-    /// replica has to stand itself, whatever its own membership says.
+    /// The candidate considers this replica a voter. If it is refused because of its log, no candidate with that log
+    /// may ever win, so this replica must campaign itself regardless of its own membership.
     private mutating func isUpToDate(_ candidateEnd: LogPosition) -> Bool {
         let isUpToDate = candidateEnd >= max(self.log.last, self.hardState.repairFloor ?? .zero)
         if !isUpToDate { self.hasRefusedOlderLog = true }
@@ -179,8 +192,10 @@ extension RaftReplica {
         }
     }
 
-    /// A leader of an older term must learn that it is over: it hears nothing else from a replica that is ahead of it, and
-    /// a replica that is ahead can't follow it.
+    /// Replies to a message from an older term.
+    ///
+    /// A stale leader must learn that its term is over, because a replica in a newer term cannot follow it and sends it
+    /// nothing else.
     private mutating func answerOlderTerm(_ message: RaftMessage) {
         switch message.body {
         case .append, .heartbeat, .snapshotChunk:

@@ -1,21 +1,21 @@
 import CoreTypes
 
-/// What the leader of this term waits to hear: that this replica holds the log through an index, durably.
+/// The acknowledgement that this replica owes the current leader once the log is durable through an index.
 struct OwedAcceptance: Sendable {
     let leader: ReplicaID
     let session: ReplicationSession
 
-    /// The log agrees with the leader's through here.
+    /// The index through which the log matches the leader's.
     var matchIndex: LogIndex
 
-    /// The leader was told that it is durable through here.
+    /// The index through which durability has been acknowledged to the leader.
     var toldIndex: LogIndex
 }
 
-/// Replication as a follower sees it: Raft §5.3, figure 2.
+/// The follower's side of replication: Raft §5.3, figure 2.
 extension RaftReplica {
     mutating func append(_ request: AppendRequest, from leader: ReplicaID) {
-        // While a snapshot replaces the state, the log isn't touched: the leader tries again.
+        // The log must not change while a snapshot is being installed. The leader will retry.
         guard !self.isInstalling else { return }
         if request.previous.index < self.commitIndex {
             self.acceptCommitted(request, from: leader)
@@ -40,7 +40,9 @@ extension RaftReplica {
         self.acceptWhatIsDurable()
     }
 
-    /// What is committed here agrees with every later leader's log, so nothing of it is compared, let alone replaced.
+    /// Handles a request that starts before the commit index.
+    ///
+    /// Committed entries match every later leader's log, so they are neither compared nor replaced.
     private mutating func acceptCommitted(_ request: AppendRequest, from leader: ReplicaID) {
         let known = request.previous.index.distance(to: self.commitIndex)
         let rest = Array(request.entries.dropFirst(known))
@@ -50,9 +52,10 @@ extension RaftReplica {
         self.acceptWhatIsDurable()
     }
 
-    /// Appends what isn't there, and cuts the log off only where an entry conflicts (figure 2, receiver's rules 3 and 4).
+    /// Appends the missing entries, and truncates the log only at a conflicting entry (figure 2, receiver's rules 3 and
+    /// 4).
     ///
-    /// A request that was overtaken by later ones must not delete what those appended.
+    /// A delayed request must not delete entries that later requests appended.
     private mutating func appendMissing(_ entries: [LogEntry]) -> Bool {
         for (offset, entry) in entries.enumerated() where self.log.term(at: entry.index) != entry.term {
             if entry.index <= self.log.lastIndex {
@@ -96,11 +99,11 @@ extension RaftReplica {
         } else {
             self.owed = OwedAcceptance(leader: leader, session: session, matchIndex: index, toldIndex: .zero)
         }
-        // Every request is answered: the leader may have lost the answer before.
+        // Reply to every request, because the previous reply may have been lost.
         self.tellAcceptance(evenIfTold: true)
     }
 
-    /// Called when a write has become durable: answers of many requests become one.
+    /// Acknowledges the entries that a write has made durable, with one reply for many requests.
     mutating func acceptWhatIsDurable() { self.tellAcceptance(evenIfTold: false) }
 
     private mutating func tellAcceptance(evenIfTold: Bool) {
@@ -113,7 +116,8 @@ extension RaftReplica {
 
     // MARK: Commit index
 
-    /// The leader's commit index, or what of it is known to agree with this log.
+    /// Advances the commit index to `index`, which is the part of the leader's commit index that is known to match this
+    /// log.
     mutating func advanceCommit(told index: LogIndex) {
         let known = min(index, self.log.lastIndex)
         guard known > self.commitIndex, !self.isInstalling else { return }

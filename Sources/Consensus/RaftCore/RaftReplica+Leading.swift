@@ -17,7 +17,9 @@ extension RaftReplica {
         self.replicateToAll()
     }
 
-    /// Whatever was promised as a leader is taken back; nothing is guessed.
+    /// Gives up leadership.
+    ///
+    /// Pending reads are refused, and proposals that are not known to be committed get an unknown outcome.
     mutating func stopLeading() {
         self.refuseAllReads()
         let isCommitted = self.proposals.partition { $0.position.index <= self.commitIndex && !$0.isJoint }
@@ -54,7 +56,7 @@ extension RaftReplica {
         guard self.leadership.transfer == nil else { return .transferring }
         let byteCount = proposal.command.count
         let isFull = self.leadership.uncommittedBytes + byteCount > self.configuration.uncommittedBytesLimit
-        // One that is larger than the limit passes when nothing else waits.
+        // A proposal that is larger than the limit is accepted if nothing else is uncommitted.
         return isFull && self.leadership.uncommittedBytes > 0 ? .overloaded : nil
     }
 
@@ -66,7 +68,7 @@ extension RaftReplica {
         return entry
     }
 
-    /// What is applied here is told to who proposed it, in the order of the log.
+    /// Reports the outcomes of the proposals that have been applied, in log order.
     mutating func resolveApplied() {
         var count = 0
         for proposal in self.proposals {
@@ -94,10 +96,15 @@ extension RaftReplica {
         self.repeatSnapshotChunks()
     }
 
-    /// No shorter than followers wait for their leader: it would give up a role that nobody else wants.
+    /// The time within which a leader must hear from a quorum.
+    ///
+    /// It is no shorter than the followers' timeout, or the leader would step down before any follower wanted to
+    /// replace it.
     private var quorumTimeout: Int64 { self.configuration.electionTimeout + self.silenceGrace }
 
-    /// Check-quorum: a leader that a majority doesn't hear can't commit, and must not keep its clients (thesis §6.2).
+    /// Whether a quorum has responded recently.
+    ///
+    /// A leader without a quorum cannot commit and must release its clients (check-quorum, thesis §6.2).
     private var isHeardByQuorum: Bool {
         let since = self.now - self.quorumTimeout
         return self.membership.hasQuorum { voter in
@@ -111,7 +118,7 @@ extension RaftReplica {
     }
 
     private mutating func sendHeartbeat(to follower: FollowerProgress) {
-        // No further than it is known to agree: what lies behind may be another log's.
+        // Limit the commit index to the match index, because the follower's later entries may differ from the leader's.
         let body = RaftMessage.Body.heartbeat(
             session: follower.session,
             commitIndex: min(follower.matchIndex, self.commitIndex),
@@ -124,12 +131,13 @@ extension RaftReplica {
 
     mutating func replicateToAll() {
         for index in self.leadership.followers.indices { self.replicate(to: index) }
-        // A group of one commits what is durable here.
+        // A single-voter group commits whatever is durable locally.
         self.advanceCommit()
     }
 
-    /// Sends what a follower lacks, as far as the limits of what is in flight allow; `evenIfEmpty` asks at least once
-    /// where its log ends.
+    /// Sends the entries that a follower lacks, within the in-flight limits.
+    ///
+    /// With `evenIfEmpty`, it sends at least one request to find out where the follower's log ends.
     mutating func replicate(to index: Int, evenIfEmpty: Bool = false) {
         var mayBeEmpty = evenIfEmpty
         while !self.leadership.followers[index].isPaused(self.configuration) {
@@ -164,7 +172,7 @@ extension RaftReplica {
         }
     }
 
-    // MARK: Answers
+    // MARK: Replies
 
     mutating func receiveAnswer(_ message: RaftMessage) {
         guard self.role == .leader,
@@ -206,7 +214,8 @@ extension RaftReplica {
         case .probe: self.leadership.followers[index].becomeReplicate()
         case .replicate: self.leadership.followers[index].becomeReplicate()
         case .snapshot(let transfer):
-            // Also when it has got there without the snapshot, or only just that far.
+            // End the transfer also if the follower has caught up without the snapshot, or just far enough to continue
+            // from the log.
             guard through >= transfer.snapshot.position.index || self.log.term(at: through) != nil else { return }
             self.leadership.followers[index].becomeProbe(next: through.next())
             self.leadership.followers[index].becomeReplicate()
@@ -228,7 +237,7 @@ extension RaftReplica {
         }
         let follower = self.leadership.followers[index]
         if case .snapshot = follower.state { return }
-        // Older than what it has said since.
+        // Ignore a rejection that a later acknowledgement has superseded.
         guard previous > follower.matchIndex else { return }
         guard follower.state != .probe || previous == follower.nextIndex.previous() || isBehindItself else { return }
         let next = min(previous, self.lastAgreeing(with: hint).next())
@@ -239,8 +248,10 @@ extension RaftReplica {
         self.replicate(to: index)
     }
 
-    /// The newest index at which this log can agree with a follower's (Raft §5.3, one round trip for each term that
-    /// differs); before the log's beginning if only a snapshot helps.
+    /// Returns the newest index at which this log can match a follower's, or an index before the log's base if a
+    /// snapshot is needed.
+    ///
+    /// This takes one round trip per differing term (Raft §5.3).
     private func lastAgreeing(with hint: LogPosition) -> LogIndex {
         let agreeing = self.log.lastPosition(before: hint.index, termAtMost: hint.term)
         let isKnown = agreeing.index <= hint.index && agreeing.term <= hint.term
@@ -265,7 +276,7 @@ extension RaftReplica {
         let index = self.quorumIndex()
         guard index > self.commitIndex else { return }
         let isOfTerm = self.log.term(at: index) == self.term
-        // An entry of an older term is committed only by one of this term behind it (figure 8).
+        // An entry of an older term is committed only by a later entry of this term (figure 8).
         guard isOfTerm || self.configuration.plantedBugs.contains(.commitsOlderTerms) else { return }
         let from = self.commitIndex.next()
         self.commitIndex = index
@@ -275,7 +286,8 @@ extension RaftReplica {
         self.tellCommits()
     }
 
-    /// Lets followers apply what they have, where no entry is about to tell them.
+    /// Sends the commit index to followers so that they can apply their entries, unless an upcoming entry will carry
+    /// it.
     private mutating func tellCommits() {
         guard self.configuration.tellsCommits, self.role == .leader, self.commitIndex == self.log.lastIndex else {
             return
@@ -294,7 +306,9 @@ extension RaftReplica {
         }
     }
 
-    /// The highest index that a quorum holds durably: in a joint configuration, a majority of both sets.
+    /// Returns the highest index that a quorum has stored durably.
+    ///
+    /// In a joint configuration, that is a majority of both sets.
     private func quorumIndex() -> LogIndex {
         let index = self.majorityIndex(of: self.membership.voters)
         guard self.membership.isJoint else { return index }

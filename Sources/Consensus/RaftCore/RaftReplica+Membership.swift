@@ -27,7 +27,7 @@ extension RaftReplica {
     private func refusal(of target: Membership) -> Refusal? {
         guard self.role == .leader else { return .notLeader(self.leader) }
         guard self.leadership.transfer == nil else { return .transferring }
-        // One at a time, and none before this leader knows which was the last.
+        // Allow one change at a time, and none before this leader knows which change was the last.
         let isSettled = self.memberships.currentIndex <= self.commitIndex && !self.membership.isJoint
         let knowsCommitted =
             self.hasCommittedInTerm || self.configuration.plantedBugs.contains(.changesMembershipEarly)
@@ -43,7 +43,8 @@ extension RaftReplica {
         return nil
     }
 
-    /// The leader knows everything that is committed only when an entry of its own term is (Raft §8).
+    /// Whether this leader has committed an entry of its own term, after which it knows all committed entries (Raft
+    /// §8).
     package var hasCommittedInTerm: Bool {
         self.role == .leader && self.commitIndex >= self.leadership.firstIndex
     }
@@ -55,11 +56,13 @@ extension RaftReplica {
         {
             self.becomeFollower(self.term, leader: nil)
         }
-        // Whoever is still to answer may not count any more.
+        // The members whose replies are outstanding may no longer be needed for a quorum.
         self.confirmReads()
     }
 
-    /// One entry of progress for each other member: those that stay keep theirs, a new one begins a new session.
+    /// Updates the list of followers.
+    ///
+    /// Existing members keep their progress, and a new member starts a new session.
     mutating func updateFollowers() {
         let old = self.leadership.followers
         self.leadership.followers = self.membership.members.filter { $0 != self.id }.map { member in
@@ -67,7 +70,7 @@ extension RaftReplica {
         }
     }
 
-    /// The beginning of a replication session: nothing is known of what the follower holds.
+    /// Starts a replication session, in which nothing is known yet about the follower's log.
     mutating func makeProgress(of member: ReplicaID) -> FollowerProgress {
         self.leadership.sessionCount += 1
         return FollowerProgress(
@@ -78,7 +81,9 @@ extension RaftReplica {
         )
     }
 
-    /// A joint configuration that is committed is left at once; a leader that isn't in the committed one goes.
+    /// Acts on a committed membership.
+    ///
+    /// A joint configuration is left immediately, and a leader that is no longer a voter steps down.
     mutating func membershipMayBeCommitted() {
         guard self.role == .leader, self.memberships.currentIndex <= self.commitIndex, self.hasCommittedInTerm else {
             return
@@ -105,11 +110,12 @@ extension RaftReplica {
         self.replicateToAll()
     }
 
-    /// The new configuration is committed without this replica: the best voter takes over without waiting for silence.
+    /// Steps down after this replica's removal is committed, and asks the most up-to-date voter to campaign
+    /// immediately.
     private mutating func leaveAsRemoved() {
         let voters = self.leadership.followers.filter { self.membership.isVoter($0.id) }
         if let best = voters.max(by: { $0.matchIndex < $1.matchIndex }) {
-            // So that it knows that this is committed.
+            // The heartbeat lets the successor learn that the configuration is committed.
             self.broadcastHeartbeat()
             self.send(.timeoutNow, to: best.id)
         }
@@ -118,7 +124,9 @@ extension RaftReplica {
 
     // MARK: Transfers
 
-    /// Nothing happens if this isn't the leader, or `target` isn't another voter, or a transfer is under way.
+    /// Starts a leadership transfer.
+    ///
+    /// Does nothing if this is not the leader, `target` is not another voter, or a transfer is in progress.
     mutating func transferLeadership(to target: ReplicaID) {
         guard self.role == .leader, target != self.id, self.membership.isVoter(target),
             self.leadership.transfer == nil,
@@ -130,7 +138,7 @@ extension RaftReplica {
         self.completeTransferIfReady()
     }
 
-    /// The target must hold everything: otherwise it couldn't win.
+    /// Asks the target to campaign once it has the whole log, without which it could not win.
     mutating func completeTransferIfReady() {
         guard let transfer = self.leadership.transfer, !transfer.isAsked,
             self.matchIndex(of: transfer.target) == self.log.lastIndex

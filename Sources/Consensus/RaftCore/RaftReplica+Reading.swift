@@ -1,6 +1,8 @@
 import CoreTypes
 
-/// Linearizable reads by read index: thesis §6.4. No leader's lease: it would rest on clocks.
+/// Linearizable reads with a read index: thesis §6.4.
+///
+/// Leader leases are not used, because they depend on clocks.
 extension RaftReplica {
     mutating func read(_ ids: [ReadID]) {
         guard !ids.isEmpty else { return }
@@ -13,9 +15,12 @@ extension RaftReplica {
         self.beginOpenReads()
     }
 
-    /// One round of heartbeats at a time; what comes meanwhile goes with the next one.
+    /// Starts a heartbeat round for the waiting reads.
     ///
-    /// A new leader waits: its commit index may lie behind what is committed, until an entry of its term is.
+    /// Only one round runs at a time, and later reads wait for the next.
+    ///
+    /// A new leader waits until it has committed an entry of its term, because its commit index may be stale until
+    /// then.
     mutating func beginOpenReads() {
         let isWaiting = !self.leadership.openReads.isEmpty && self.leadership.confirming == nil
         guard self.role == .leader, isWaiting else { return }
@@ -31,7 +36,9 @@ extension RaftReplica {
         self.confirmReads()
     }
 
-    /// A quorum that answered a round began after the reads came knew no newer leader then.
+    /// Confirms the current batch of reads once a quorum has acknowledged its round.
+    ///
+    /// The round started after the reads arrived, so that quorum knew of no newer leader at that time.
     mutating func confirmReads() {
         guard let batch = self.leadership.confirming else { return }
         let isConfirmed = self.membership.hasQuorum { voter in

@@ -1,6 +1,6 @@
 import CoreTypes
 
-/// A snapshot that is on its way here.
+/// A snapshot that is being received.
 struct IncomingSnapshot: Sendable {
     let leader: ReplicaID
     let session: ReplicationSession
@@ -12,10 +12,12 @@ struct IncomingSnapshot: Sendable {
 extension RaftReplica {
     // MARK: Saving
 
-    /// What the log may take behind a snapshot: writing that of a large state again and again would cost more than it saves.
+    /// The maximum size of the log after a snapshot.
+    ///
+    /// It grows with the state, because repeatedly writing the snapshot of a large state would cost more than it saves.
     private var logBytesLimit: Int { max(self.configuration.snapshotBytesThreshold, self.snapshot.byteCount) }
 
-    /// The same in entries: a thousand for each mebibyte of the state.
+    /// The maximum number of entries after a snapshot, which is at least 1,000 per mebibyte of state.
     private var logEntriesLimit: Int {
         max(self.configuration.snapshotThreshold, 1_000 * (self.snapshot.byteCount >> 20))
     }
@@ -25,7 +27,7 @@ extension RaftReplica {
         let isDue =
             last.distance(to: self.appliedIndex) >= self.logEntriesLimit
             || self.appliedBytes >= self.logBytesLimit || self.isSpread && self.appliedIndex > last
-        // One that is being sent stays as it is until it has come: a slow follower would begin anew for ever.
+        // Do not replace a snapshot that is being sent, or a slow follower would restart the transfer forever.
         guard isDue, !self.isSavingSnapshot, !self.isInstalling, !self.isSendingSnapshot,
             let term = self.log.term(at: self.appliedIndex)
         else { return }
@@ -38,7 +40,7 @@ extension RaftReplica {
 
     mutating func snapshotSaved(_ snapshot: SnapshotMetadata) {
         self.isSavingSnapshot = false
-        // One that was installed meanwhile may be newer.
+        // A snapshot that was installed in the meantime may be newer.
         guard snapshot.position > self.snapshot.position, snapshot.position.index <= self.appliedIndex else { return }
         self.snapshot = snapshot
         self.restartSnapshots()
@@ -55,7 +57,9 @@ extension RaftReplica {
         self.effects.append(.discardLog(through: index))
     }
 
-    /// The log still holds everything; another try comes a threshold later.
+    /// Handles a failed snapshot.
+    ///
+    /// The log still has all entries, and the snapshot is retried after another threshold.
     mutating func snapshotFailed() {
         self.isSavingSnapshot = false
         self.isSpread = false
@@ -102,14 +106,16 @@ extension RaftReplica {
         self.sendChunk(to: index, transfer)
     }
 
-    /// A chunk or its answer may have been lost; a follower that isn't heard gets nothing, and holds up no new snapshot.
+    /// Resends chunks, because a chunk or its reply may have been lost.
+    ///
+    /// The transfer to a silent follower is abandoned, so that it does not block new snapshots.
     mutating func repeatSnapshotChunks() {
         for index in self.leadership.followers.indices {
             let follower = self.leadership.followers[index]
             guard case .snapshot(let transfer) = follower.state else { continue }
             if self.now - follower.heardAt > 2 * self.configuration.electionTimeout {
                 self.leadership.followers[index].becomeProbe(next: follower.nextIndex)
-                // The next heartbeat that it answers asks for more.
+                // Replication resumes when the follower next acknowledges a heartbeat.
                 self.leadership.followers[index].isProbeSent = true
             } else if self.now - transfer.sentAt >= self.configuration.electionTimeout {
                 self.sendChunk(to: index, transfer)
@@ -117,7 +123,7 @@ extension RaftReplica {
         }
     }
 
-    /// Only the newest snapshot is kept: who was getting an older one gets this one from its beginning.
+    /// Restarts all snapshot transfers with the new snapshot, because only the newest one is kept.
     private mutating func restartSnapshots() {
         guard self.role == .leader else { return }
         for index in self.leadership.followers.indices {
@@ -133,7 +139,7 @@ extension RaftReplica {
         let position = chunk.snapshot.position
         if position.index > self.commitIndex && self.log.holds(position) && position.index <= self.storage.durableIndex
         {
-            // The log has come by itself: the snapshot tells that it is committed that far.
+            // The log already has these entries, and the snapshot proves that they are committed.
             self.commitIndex = position.index
         }
         guard position.index > self.commitIndex else {
@@ -191,7 +197,7 @@ extension RaftReplica {
         self.snapshot = snapshot
         var membership = snapshot.membership
         if self.configuration.plantedBugs.contains(.snapshotDemotesVoter) { membership = membership.demoting(self.id) }
-        // A log that agrees with the snapshot goes on behind it, and what is committed of it stays so.
+        // A log that matches the snapshot continues after it, and its committed entries stay committed.
         if self.log.holds(snapshot.position) {
             self.memberships.discard(through: snapshot.position.index)
             self.log.discard(through: snapshot.position.index)

@@ -1,22 +1,24 @@
 import CoreTypes
 
-/// Which writes are under way, and what is durable.
+/// The state of a replica's writes: which are in progress and which are durable.
 struct StorageProgress: Sendable {
     struct PendingWrite: Sendable {
         let id: WriteID
         let startedAt: Int64
 
-        /// The last entry it makes durable; lowered when entries are replaced before they are durable.
+        /// The last entry that the write makes durable.
+        ///
+        /// It is lowered if entries are replaced before they are durable.
         var throughIndex: LogIndex
     }
 
-    /// The log through this index is durable, and no write is under way that replaces any of it.
+    /// The index through which the log is durable and is not being replaced by any write in progress.
     private(set) var durableIndex: LogIndex
     private(set) var lastWrite = WriteID.zero
     private(set) var acknowledgedWrite = WriteID.zero
     private(set) var pending: [PendingWrite] = []
 
-    /// What the next write contains.
+    /// The changes that the next write will contain.
     var isHardStateDirty = false
     private(set) var dirtyFrom: LogIndex?
     private(set) var resetTo: LogPosition?
@@ -28,7 +30,7 @@ struct StorageProgress: Sendable {
         self.durableIndex = durableIndex
     }
 
-    /// The one that this step's changes go into.
+    /// The write that will contain the changes of the current step.
     var upcomingWrite: WriteID { self.lastWrite.next() }
     var isHardStateDurable: Bool { self.hardStateWrite <= self.acknowledgedWrite }
     var isDirty: Bool { self.isHardStateDirty || self.dirtyFrom != nil || self.resetTo != nil }
@@ -37,9 +39,9 @@ struct StorageProgress: Sendable {
         self.dirtyFrom = min(self.dirtyFrom ?? index, index)
     }
 
-    /// Entries from `index` on are replaced.
+    /// Records that the entries from `index` on are being replaced.
     ///
-    /// A write that is under way says nothing about what takes their places, even if it is equal again (the ABA problem).
+    /// A write in progress does not make their replacements durable, even if those are equal again (the ABA problem).
     mutating func truncated(from index: LogIndex, isClamping: Bool) {
         self.durableIndex = min(self.durableIndex, index.previous())
         guard isClamping else { return }
@@ -48,7 +50,9 @@ struct StorageProgress: Sendable {
         }
     }
 
-    /// An installed snapshot is all there is: it is durable, and no write under way matters.
+    /// Records that an installed snapshot replaced the whole log.
+    ///
+    /// The snapshot is durable, and writes in progress no longer matter.
     mutating func reset(to base: LogPosition) {
         self.durableIndex = base.index
         for position in self.pending.indices { self.pending[position].throughIndex = .zero }
@@ -56,7 +60,7 @@ struct StorageProgress: Sendable {
         self.resetTo = base
     }
 
-    /// A snapshot stands for the log through `index`, durable or not.
+    /// Records that a snapshot covers the log through `index`, whether or not those entries were durable.
     mutating func covered(through index: LogIndex) { self.durableIndex = max(self.durableIndex, index) }
 
     mutating func began(throughIndex: LogIndex, now: Int64) {
@@ -76,14 +80,14 @@ struct StorageProgress: Sendable {
     }
 }
 
-/// A message that says something which isn't durable yet.
+/// A message that is held back because it depends on a write that is not durable yet.
 struct HeldMessage: Sendable {
     let write: WriteID
     let message: RaftMessage
 }
 
 extension RaftReplica {
-    /// The write for what this step changed; nil if nothing that must last.
+    /// Returns the write for the changes of this step, or nil if there is nothing to persist.
     mutating func takeWrite() -> LogWrite? {
         guard self.storage.isDirty else { return nil }
         var write = LogWrite(id: self.storage.upcomingWrite)
@@ -111,7 +115,8 @@ extension RaftReplica {
         self.acceptWhatIsDurable()
     }
 
-    /// Sends at once if the hard state is durable, as every message says at least that its term was reached.
+    /// Sends a message, or holds it until the hard state is durable, because every message implies that its term was
+    /// reached.
     mutating func send(_ body: RaftMessage.Body, to receiver: ReplicaID, term: Term? = nil) {
         let message = RaftMessage(sender: self.id, receiver: receiver, term: term ?? self.term, body: body)
         guard !self.storage.isHardStateDurable else {
@@ -129,7 +134,7 @@ extension RaftReplica {
         self.held.removeFirst(count)
     }
 
-    /// The log is as up to date again as it was before it was damaged: through that position, it came from a leader.
+    /// Clears the repair floor once entries from a leader have made the log as up to date as it was before the damage.
     private mutating func clearRepairFloor() {
         guard let floor = self.hardState.repairFloor,
             let term = self.log.term(at: self.storage.durableIndex),
@@ -138,7 +143,9 @@ extension RaftReplica {
         self.changeHardState { $0.repairFloor = nil }
     }
 
-    /// Whether storage is too slow to lead: commits need what it doesn't do, and heartbeats would hide that.
+    /// Whether storage is too slow for this replica to lead.
+    ///
+    /// Commits would stall while heartbeats hid the problem.
     var isStorageStalled: Bool {
         guard let oldest = self.storage.pending.first else { return false }
         return self.now - oldest.startedAt > self.configuration.storageStallLimit

@@ -1,6 +1,8 @@
 package import CoreTypes
 
-/// Names one proposal until its outcome is told; chosen by the caller, and used once.
+/// The identifier of a proposal until its outcome is reported.
+///
+/// The caller chooses it and must not reuse it.
 package struct ProposalID: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt64
 
@@ -9,7 +11,9 @@ package struct ProposalID: RawRepresentable, Hashable, Sendable {
     }
 }
 
-/// Names one read until it is served or refused; chosen by the caller, and used once.
+/// The identifier of a read until it is served or refused.
+///
+/// The caller chooses it and must not reuse it.
 package struct ReadID: RawRepresentable, Hashable, Sendable {
     package let rawValue: UInt64
 
@@ -36,94 +40,125 @@ extension RaftReplica {
         case leader
     }
 
-    /// Everything that a replica may learn.
+    /// An input to a replica.
     package enum Input: Hashable, Sendable {
-        /// The time in milliseconds, some ten times in a heartbeat interval; of a clock that never goes back.
+        /// Advances the monotonic clock, in milliseconds.
+        ///
+        /// Send about ten ticks per heartbeat interval.
         case tick(now: Int64)
         case received(RaftMessage)
-        /// The connection to a member has broken, or can't be made: its process may have ended.
+        /// The connection to a member was lost or could not be established, so its process may have ended.
         case connectionLost(ReplicaID)
-        /// One batch: appended, written and sent together.
+        /// A batch of proposals that are appended, written and sent together.
         case propose([Proposal])
         case changeMembership(ProposalID, target: Membership)
         case transferLeadership(to: ReplicaID)
         case read([ReadID])
-        /// Every write through this one is durable.
+        /// All writes up to and including this one are durable.
         case stored(through: WriteID)
-        /// A write failed: what storage holds isn't known, and this replica is over. Start another one from what is there.
+        /// A write failed, so the contents of storage are unknown and the replica halts.
+        ///
+        /// Start a new replica from storage.
         case storageFailed
-        /// The state machine has applied, and stored with its state, everything through this index.
+        /// The state machine has applied all entries through this index, and stored the index with its state.
         case applied(through: LogIndex)
         case snapshotSaved(SnapshotMetadata)
         case snapshotFailed
-        /// The snapshot that was received is durable and is the state machine's state.
+        /// The received snapshot is durable and has become the state machine's state.
         case snapshotInstalled
-        /// It is damaged or can't be stored; the replica is as it was before.
+        /// The received snapshot is damaged or cannot be stored.
+        ///
+        /// The replica is unchanged.
         case snapshotRejected
     }
 
-    /// Everything that a replica may do, to be performed in order.
+    /// An action that the caller must perform, in the order returned.
     package enum Effect: Hashable, Sendable {
-        /// Write it behind the writes before it, and answer with `stored`; nothing waits for it meanwhile.
+        /// Write this after all earlier writes, and reply with `stored`.
+        ///
+        /// Later effects do not wait for the write.
         case persist(LogWrite)
         case send(RaftMessage)
-        /// Send this part of the snapshot: the caller adds the bytes, which the core never sees.
+        /// Send this part of the snapshot.
+        ///
+        /// The caller adds the bytes, which the core never sees.
         case sendSnapshotChunk(SnapshotChunkOrder)
-        /// Apply them in order, and answer with `applied`.
+        /// Apply the entries in order, and reply with `applied`.
         case apply([LogEntry])
-        /// What became of a proposal or a membership change; comes once for each.
+        /// Report the outcome of a proposal or a membership change.
+        ///
+        /// This occurs once for each.
         case resolve(ProposalID, ProposalOutcome)
-        /// Answer them from the state machine as it is now.
+        /// Serve the reads from the current state of the state machine.
         case serveReads([ReadID], at: LogIndex)
-        /// Nothing was read; the leader, if one is known, may serve them.
+        /// Refuse the reads.
+        ///
+        /// The leader, if one is known, may be able to serve them.
         case refuseReads([ReadID], leader: ReplicaID?)
-        /// Take a snapshot of the state as it is now (later it is another), write it, and answer with `snapshotSaved`.
+        /// Take a snapshot of the current state before it changes, write it, and reply with `snapshotSaved`.
         case saveSnapshot(SnapshotMetadata)
-        /// Keep the bytes beside what was received before; a chunk at offset 0 begins anew.
+        /// Store the chunk with those received before.
+        ///
+        /// A chunk at offset 0 starts a new snapshot.
         case storeSnapshotChunk(SnapshotChunk)
-        /// All of it has come: check it, replace the state, and answer with `snapshotInstalled` or `snapshotRejected`.
+        /// Verify the completely received snapshot, replace the state, and reply with `snapshotInstalled` or
+        /// `snapshotRejected`.
         case installSnapshot(SnapshotMetadata)
-        /// A snapshot stands for the log through this index.
+        /// Discard the log through this index, which a snapshot covers.
         case discardLog(through: LogIndex)
         case becameLeader(Term)
         case steppedDown(Term)
-        /// The replica does nothing any more.
+        /// The replica has stopped and ignores further inputs.
         case halt(HaltReason)
     }
 
     package enum HaltReason: Hashable, Sendable {
-        /// Start another replica from what storage holds.
+        /// A write failed.
+        ///
+        /// Start a new replica from storage.
         case storageFailed
-        /// What it was told contradicts what it knows to be committed. Its node must not go on with this state.
+        /// A message contradicts what the replica knows to be committed.
+        ///
+        /// The node must not continue with this state.
         case inconsistent(String)
     }
 }
 
 package enum ProposalOutcome: Hashable, Sendable {
-    /// It is committed, and applied here.
+    /// The proposal is committed and has been applied locally.
     case committed(LogPosition)
-    /// Leadership was lost before it was known to be committed; it may be, now or later.
+    /// Leadership was lost before the proposal was known to be committed.
+    ///
+    /// It may be committed now or later.
     case unknown
-    /// It was never in a log.
+    /// The proposal was never appended to a log.
     case refused(Refusal)
 }
 
 package enum Refusal: Hashable, Sendable {
     case notLeader(ReplicaID?)
-    /// The limit of uncommitted bytes is reached: try again when something is committed.
+    /// The limit on uncommitted bytes has been reached.
+    ///
+    /// Retry after some entries have committed.
     case overloaded
-    /// Leadership is being handed over: try again.
+    /// A leadership transfer is in progress.
+    ///
+    /// Retry later.
     case transferring
-    /// The change before isn't complete, or the leader hasn't committed an entry of its term: try again.
+    /// The previous change is not complete, or the leader has not committed an entry of its term.
+    ///
+    /// Retry later.
     case changeInProgress
     case unchanged
     case noVoters
     case tooManyMembers
-    /// Add it as a learner, and try again when it has the log.
+    /// A new voter lags too far.
+    ///
+    /// Add it as a learner, and retry when it has caught up.
     case notCaughtUp(ReplicaID)
 }
 
-/// A part of the leader's snapshot that is to be sent.
+/// An instruction to send a part of the leader's snapshot.
 package struct SnapshotChunkOrder: Hashable, Sendable {
     package var sender: ReplicaID
     package var receiver: ReplicaID
@@ -151,7 +186,7 @@ package struct SnapshotChunkOrder: Hashable, Sendable {
         self.byteCount = byteCount
     }
 
-    /// The message to send, with the bytes of the snapshot from `offset` on.
+    /// Returns the message to send, given the bytes of the snapshot from `offset` on.
     package func message(with bytes: [UInt8]) -> RaftMessage {
         let chunk = SnapshotChunk(session: self.session, snapshot: self.snapshot, offset: self.offset, bytes: bytes)
         return RaftMessage(sender: self.sender, receiver: self.receiver, term: self.term, body: .snapshotChunk(chunk))

@@ -1,16 +1,19 @@
 package import CoreTypes
 
-/// One replica of a Raft group: a pure core.
+/// One replica of a Raft group, as a pure state machine.
 ///
-/// ``step(_:)`` never blocks and never reads a clock, a disk or a socket. It changes the replica and returns the effects
+/// ``step(_:)`` never blocks and never reads a clock, a disk or a socket. It changes the replica and returns the
+/// effects
 /// that the caller performs, in order.
 ///
 /// ## Order of calls
-/// Any inputs in any order. Storage writes are asynchronous: a message that depends on one is held until `stored` says
-/// that it is durable; heartbeats and ticks wait for none. `apply`, `saveSnapshot` and `installSnapshot` are answered
-/// once each, before the next of their kind comes.
+/// Inputs may arrive in any order. Storage writes are asynchronous. A message that depends on a write is held until
+/// `stored`
+/// reports that the write is durable, but heartbeats and ticks wait for none. The caller replies once to each `apply`,
+/// `saveSnapshot` and `installSnapshot`, and the next effect of the same kind follows only after that reply.
 ///
-/// - Important: Perform writes in the order of their ids, and acknowledge one only when it and all before it are durable.
+/// - Important: Perform writes in the order of their IDs, and acknowledge one only when it and all before it are
+///   durable.
 ///
 /// Source: Ongaro, Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014; Ongaro, "Consensus: Bridging
 /// Theory and Practice", 2014 (the thesis).
@@ -18,8 +21,9 @@ package struct RaftReplica: Sendable {
     package let id: ReplicaID
     package private(set) var configuration: RaftConfiguration
 
-    /// How much longer than an election timeout members wait for one that is silent on a connection that stands: its process
-    /// runs, and may only wait for a processor.
+    /// The time, in addition to the election timeout, to wait for a silent member whose connection is still open.
+    ///
+    /// Its process is running and may only be waiting for a processor.
     let silenceGrace: Int64
     package internal(set) var hardState: HardState
     package internal(set) var role = Role.follower
@@ -42,20 +46,20 @@ package struct RaftReplica: Sendable {
     // Elections.
     var electionDeadline: Int64 = 0
 
-    /// What of the time until then only counts as long as the leader is connected.
+    /// The part of the time until `electionDeadline` that applies only while the leader is connected.
     var electionGrace: Int64 = 0
     var leaderHeardAt = Int64.min / 2
     var votesGranted: [ReplicaID] = []
     var votesRefused: [ReplicaID] = []
 
-    /// Since a leader was heard, somebody asked for this replica's vote whose log is older.
+    /// Whether a candidate with an older log has requested this replica's vote since the last contact with a leader.
     var hasRefusedOlderLog = false
 
-    // Storage: what was written, what is durable, what waits for it.
+    // Storage: the progress of writes, and the messages that wait for them.
     var storage: StorageProgress
     var held: [HeldMessage] = []
 
-    // Following: what the leader is owed an answer for once it is durable.
+    // Following: the acknowledgement owed to the leader once the entries are durable.
     var owed: OwedAcceptance?
 
     var incoming: IncomingSnapshot?
@@ -65,10 +69,10 @@ package struct RaftReplica: Sendable {
     var applyingThrough: LogIndex?
     var applyingBytes = 0
 
-    /// Of the entries that were applied since a snapshot was begun last.
+    /// The size of the entries applied since the last snapshot was started.
     var appliedBytes = 0
 
-    /// Whether the log's files are mostly empty: a snapshot that leaves no entry behind gives their space back.
+    /// Whether the log files are mostly empty space, which a snapshot that keeps no trailing entries will free.
     var isSpread: Bool
     var isSavingSnapshot = false
     var snapshotRetryIndex = LogIndex.zero
@@ -77,10 +81,11 @@ package struct RaftReplica: Sendable {
     var leadership = Leadership()
     var proposals: [PendingProposal] = []
 
-    /// Starts from what storage holds; `seed` decides the randomised timeouts.
+    /// Creates a replica from the contents of storage.
     ///
-    /// The first tick sets the clock. `silenceGrace` is how many milliseconds longer it waits for members that are silent and
-    /// connected; 0 where ``Input/connectionLost(_:)`` never comes.
+    /// `seed` determines the randomised timeouts, and the first tick sets the clock. `silenceGrace` is the additional
+    /// time in milliseconds to wait for silent but connected members. Pass 0 if the caller never sends
+    /// ``Input/connectionLost(_:)``.
     package init(
         id: ReplicaID,
         recovered: RecoveredState,
@@ -117,8 +122,8 @@ package struct RaftReplica: Sendable {
         if let damagedEnd, damagedEnd > log.last {
             self.hardState.repairFloor = max(damagedEnd, self.hardState.repairFloor ?? .zero)
         }
-        // An entry may have become durable without the hard state written with it: its term was reached all the same, and
-        // no vote of that term can have left.
+        // An entry may have become durable without the hard state that was written with it. Its term was still reached,
+        // and no vote in that term can have been sent.
         if log.last.term > self.hardState.term {
             self.hardState.term = log.last.term
             self.hardState.votedFor = nil
@@ -127,10 +132,12 @@ package struct RaftReplica: Sendable {
         if self.storage.isHardStateDirty { self.storage.hardStateWrite = self.storage.upcomingWrite }
     }
 
-    /// Goes on with other times and limits, from the next time that each counts.
+    /// Replaces the timeouts and limits.
+    ///
+    /// Each takes effect the next time that it is used.
     package mutating func use(_ configuration: RaftConfiguration) { self.configuration = configuration }
 
-    /// The log behind the snapshot, and where it ended if part of it is missing.
+    /// Returns the log after the snapshot, and its former end if part of it is missing.
     private static func recoveredLog(
         _ recovered: RecoveredState,
         _ snapshot: SnapshotMetadata
@@ -141,13 +148,13 @@ package struct RaftReplica: Sendable {
         }
         let base = snapshot.position
         if first.index > base.index.next() {
-            // What lies between the snapshot and the log is missing: neither is of use without it.
+            // The entries between the snapshot and the log are missing, so the log is unusable.
             return (log, max(recovered.damagedEnd ?? .zero, last.position))
         }
         if first.index <= base.index {
             let offset = first.index.distance(to: base.index)
             let agrees = offset < recovered.entries.count && recovered.entries[offset].term == base.term
-            // A snapshot was installed over a log that ended before it or contradicts it, and the reset was lost.
+            // A snapshot was installed over a log that was shorter or conflicting, and the reset record was lost.
             guard agrees else { return (log, recovered.damagedEnd) }
         }
         for entry in recovered.entries where entry.index > base.index { log.append(entry) }
@@ -174,7 +181,7 @@ package struct RaftReplica: Sendable {
         case .snapshotRejected: self.snapshotRejected()
         }
         self.applyCommitted()
-        // First of all, so that no effect of this step comes before what it depends on.
+        // The write comes first, so that no effect of this step precedes the write that it depends on.
         if let write = self.takeWrite() { self.effects.insert(.persist(write), at: 0) }
         defer { self.effects = [] }
         return self.effects
@@ -195,7 +202,8 @@ package struct RaftReplica: Sendable {
 
     // MARK: Applying
 
-    /// Only what is durable here, so that the applied state is never ahead of the log after a crash.
+    /// Applies the committed entries that are durable locally, so that the applied state is never ahead of the log
+    /// after a crash.
     private mutating func applyCommitted() {
         guard self.applyingThrough == nil, !self.isInstalling, !self.isHalted else { return }
         let end = min(self.commitIndex, self.storage.durableIndex)
@@ -231,37 +239,38 @@ package struct RaftReplica: Sendable {
     }
 }
 
-// MARK: What a caller may look at
+// MARK: Queries
 
 extension RaftReplica {
     package var term: Term { self.hardState.term }
 
-    /// Milliseconds since a leader was heard.
+    /// The time in milliseconds since the last contact with a leader.
     package var leaderSilence: Int64 { self.now - self.leaderHeardAt }
 
     /// The newest membership in the log, committed or not.
     package var membership: Membership { self.memberships.current }
 
-    /// The one that was in force at an index of the log.
+    /// Returns the membership that was in effect at a log index.
     package func membership(at index: LogIndex) -> Membership { self.memberships.membership(at: index) }
     package var membershipIndex: LogIndex { self.memberships.currentIndex }
     package var lastPosition: LogPosition { self.log.last }
 
-    /// What the log begins behind.
+    /// The position that precedes the first entry of the log.
     package var basePosition: LogPosition { self.log.base }
     package var durableIndex: LogIndex { self.storage.durableIndex }
 
-    /// Nil where the log holds nothing any more, or nothing yet.
+    /// Returns the term at an index, or nil if the entry has been discarded or does not exist yet.
     package func term(at index: LogIndex) -> Term? { self.log.term(at: index) }
 
-    /// How far a member's log is known to agree with this leader's; nil unless this is the leader.
+    /// Returns the index through which a member's log is known to match this leader's, or nil if this is not the
+    /// leader.
     package func matchIndex(of member: ReplicaID) -> LogIndex? {
         guard self.role == .leader else { return nil }
         if member == self.id { return self.storage.durableIndex }
         return self.leadership.followers.first { $0.id == member }?.matchIndex
     }
 
-    /// The identity under which a node comes back whose storage was lost.
+    /// Returns the identity under which a node rejoins after losing its storage.
     package static func identity(afterLossOf old: ReplicaID, _ plantedBugs: PlantedBugs) -> ReplicaID {
         plantedBugs.contains(.wipedKeepsIdentity) ? old : old.nextIncarnation()
     }

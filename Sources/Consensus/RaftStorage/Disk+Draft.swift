@@ -1,7 +1,8 @@
 import Environment
 
 extension Disk {
-    /// Creates a file that gets its name when it is whole; what a process has left of such a one goes.
+    /// Creates a temporary file that the caller renames once it is complete, replacing any such file that an earlier
+    /// process left.
     func createDraft(_ path: String) throws(EnvironmentError) -> any DiskFile {
         do {
             try self.remove(path)

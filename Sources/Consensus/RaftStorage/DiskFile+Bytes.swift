@@ -15,7 +15,7 @@ extension DiskFile {
         if let failure { throw failure }
     }
 
-    /// Fewer bytes where the file ends.
+    /// Reads `count` bytes, or fewer if the file ends.
     func read(at offset: Int64, count: Int) throws(EnvironmentError) -> [UInt8] {
         var failure: EnvironmentError?
         let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, found in

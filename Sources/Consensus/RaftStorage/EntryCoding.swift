@@ -2,9 +2,11 @@ import CoreTypes
 import RaftCore
 import WireFormat
 
-/// Entries, positions and memberships as bytes.
+/// The binary encoding of entries, positions and memberships.
 enum EntryCoding {
-    /// Members that a membership may name; more isn't one that was written.
+    /// The maximum number of members in a decoded list.
+    ///
+    /// A larger count means that the data is damaged.
     static let membersLimit = 4_096
 
     private enum Kind {
@@ -26,7 +28,7 @@ enum EntryCoding {
         }
     }
 
-    /// Nil where the bytes aren't those of one entry, and nothing else.
+    /// Decodes an entry, or returns nil unless the bytes are exactly one entry.
     static func entry(_ bytes: ArraySlice<UInt8>) -> LogEntry? {
         var reader = ByteReader(bytes)
         guard let position = self.position(&reader), let kind = reader.read(UInt8.self) else { return nil }

@@ -4,11 +4,14 @@ import Environment
 import RaftCore
 import WireFormat
 
-/// What must survive besides the log, in two slots that are written in turn: one that is torn leaves the other.
+/// The file that stores the hard state, in two slots that are written alternately so that a torn write leaves the other
+/// intact.
 ///
-/// Each slot holds its content twice, a block apart, so that a damaged block loses nothing. The newest that can be read
-/// counts. Content: ``magic``, its number, term, whether there is a vote and for whom, whether there is a repair floor and
-/// which, the known end of the log, and the CRC-32 of all that.
+/// Each slot holds its content twice, one block apart, so that a damaged block loses nothing. The newest readable copy
+/// is used.
+///
+/// A copy consists of ``magic``, its sequence number, the term, a vote flag and the vote, a repair floor flag and the
+/// floor, the known end of the log, and a CRC-32 of all these.
 struct HardStateSlots {
     struct Content: Hashable {
         var hardState = HardState()
@@ -23,11 +26,11 @@ struct HardStateSlots {
     private static let slotBytes = 2 * Self.copyBytes
     private static let fileBytes = 2 * Self.slotBytes
 
-    /// Of the newest slot.
+    /// The sequence number of the newest slot.
     private var number: UInt64 = 0
     private let file: any DiskFile
 
-    /// Begins a new file, which takes the place of the one that was there.
+    /// Creates a new file, which replaces any existing one.
     init(_ content: Content, number: UInt64, disk: any Disk, directory: String) throws(EnvironmentError) {
         let draft = "\(directory)/\(Self.draftName)"
         self.file = try disk.createDraft(draft)
@@ -38,7 +41,7 @@ struct HardStateSlots {
         try disk.synchronizeDirectory(directory)
     }
 
-    /// It is durable when this returns.
+    /// Writes the content, which is durable when this returns.
     mutating func write(_ content: Content) throws(EnvironmentError) {
         self.number += 1
         let bytes = Self.encode(content, self.number)
@@ -51,7 +54,7 @@ struct HardStateSlots {
 
     // MARK: Reading
 
-    /// The newest content that can be read, and its number; nil where there is none.
+    /// Returns the newest readable content and its sequence number, or nil if there is none.
     static func newest(in bytes: [UInt8]) -> (content: Content, number: UInt64)? {
         stride(from: 0, to: Self.fileBytes, by: Self.copyBytes).compactMap { Self.decode(bytes, at: $0) }
             .max { $0.number < $1.number }

@@ -3,31 +3,32 @@ import CoreTypes
 import RaftCore
 import WireFormat
 
-/// A record of a segment of the log.
+/// A record in a segment of the log.
 ///
-/// | offset | bytes | |
+/// | offset | bytes | field |
 /// | ---: | ---: | --- |
 /// | 0 | 4 | ``magic`` |
-/// | 4 | 4 | bytes of the payload |
-/// | 8 | 8 | number of the batch it was written with, from 1, over all segments |
-/// | 16 | 8 | number of the record, from 1, over all segments |
-/// | 24 | 4 | checksum of the record before it, 0 at the first |
+/// | 4 | 4 | length of the payload |
+/// | 8 | 8 | batch number, from 1, across all segments |
+/// | 16 | 8 | record number, from 1, across all segments |
+/// | 24 | 4 | checksum of the previous record, or 0 for the first |
 /// | 28 | 1 | kind |
-/// | 29 | 1 | 1 if it is the last of its batch |
+/// | 29 | 1 | 1 if the record is the last of its batch |
 /// | 30 | 2 | 0 |
-/// | 32 | 4 | CRC-32 of the 32 bytes before and of the payload |
-/// | 36 | | payload, and zeros up to a multiple of 4 |
+/// | 32 | 4 | CRC-32 of the preceding 32 bytes and the payload |
+/// | 36 | | payload, padded with zeros to a multiple of 4 |
 ///
-/// Since each names the checksum of the one before, records that are whole but of another time, such as a block that was
-/// never overwritten, don't fit.
+/// Each record includes the checksum of the previous one, so an intact but stale record, such as one in a block that
+/// was never
+/// overwritten, is detected.
 struct LogRecord: Hashable {
     enum Content: Hashable {
         case entry(LogEntry)
-        /// The log is empty from here on, behind a snapshot that was installed.
+        /// The log restarts empty after the position of an installed snapshot.
         case reset(LogPosition)
     }
 
-    /// Where a record stands among all.
+    /// The position of a record in the sequence of all records.
     struct Place: Hashable {
         var batch: UInt64 = 1
         var number: UInt64 = 1
@@ -42,7 +43,9 @@ struct LogRecord: Hashable {
     static let headerBytes = 36
     private static let checksumOffset = 32
 
-    /// Larger payloads aren't written, and what says that it is larger isn't a record.
+    /// The maximum size of a payload.
+    ///
+    /// Larger payloads are never written, so a larger length marks an invalid record.
     static let payloadLimit = 256 << 20
 
     private enum Kind {
@@ -50,7 +53,7 @@ struct LogRecord: Hashable {
         static let reset: UInt8 = 2
     }
 
-    /// Appends the record's bytes, and returns its checksum, which the next one names.
+    /// Appends the record's bytes, and returns its checksum for the next record to include.
     func append(to writer: inout ByteWriter) -> UInt32 {
         var payload = ByteWriter()
         let kind: UInt8
@@ -83,16 +86,16 @@ struct LogRecord: Hashable {
         }
     }
 
-    /// A record that is whole by itself, wherever it belongs.
+    /// A record that is intact in itself, whether or not it belongs at this point in the log.
     struct Found: Hashable {
         var record: LogRecord
         var checksum: UInt32
 
-        /// Where the next one of its batch begins.
+        /// The offset at which the next record of the batch starts.
         var end: Int
     }
 
-    /// Nil where no whole record begins.
+    /// Reads a record, or returns nil if no intact record starts at `offset`.
     static func read(_ bytes: [UInt8], at offset: Int) -> Found? {
         guard offset >= 0, offset <= bytes.count - Self.headerBytes else { return nil }
         var reader = ByteReader(bytes[offset...])

@@ -1,59 +1,64 @@
 import CoreTypes
 import RaftCore
 
-/// How far the log was durable when somebody last noted it.
+/// The last recorded point up to which the log was durable.
 struct KnownEnd: Hashable {
-    /// All records with smaller numbers were durable.
+    /// The record number below which all records were durable.
     var nextRecord: UInt64 = 1
 
-    /// Where the log ended with them.
+    /// The position at which the log ended with those records.
     var position = LogPosition.zero
 }
 
-/// Puts the log together again from the bytes of its segments, and tells a torn tail from damage.
+/// The reconstruction of the log from the bytes of its segments, which distinguishes a torn tail from damage.
 ///
-/// A batch begins at a ``blockBytes`` boundary, and only when the batch before it is durable. So what can't be read is torn,
-/// and was never acknowledged, unless something of a later batch is there: then it was durable once, and is damaged. Of a
-/// batch that nothing follows only the ``KnownEnd`` tells, which is written when there is time: without it, it counts as torn.
+/// A batch starts at a ``blockBytes`` boundary, and only after the previous batch is durable. An unreadable batch is
+/// therefore torn and was never acknowledged, unless part of a later batch exists, in which case it was durable once
+/// and is damaged. For the last batch, only the ``KnownEnd``, which is written when the log is idle, can show damage.
+/// Without it the batch is treated as torn.
 ///
-/// A segment whose first record goes on where the one before it becomes unreadable was begun by a process that had found
-/// that out, and had noted what was missing if anything was.
+/// If a segment's first record continues from the point where the previous segment becomes unreadable, the segment was
+/// started by a process that had detected this and had recorded any loss.
 ///
-/// Source: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018 (telling crashes from
-/// corruption).
+/// Source: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018 (distinguishing crashes
+/// from corruption).
 struct LogRecovery {
-    /// What disks and page caches write at once; a multiple of what a disk may tear.
+    /// The unit in which disks and page caches write, which is a multiple of the unit in which a disk may tear a write.
     static let blockBytes = 4_096
 
-    /// What was found before anything was missing.
+    /// The entries recovered before the first missing one.
     private(set) var entries: [LogEntry] = []
 
-    /// The place of the record that comes next, in a batch that wasn't begun yet.
+    /// The position of the next record, which starts a new batch.
     private(set) var next = LogRecord.Place()
 
-    /// Where the log ended, if part of it is damaged; the entries end before that part.
+    /// The former end of the log if part of it is damaged.
+    ///
+    /// The entries end before the damaged part.
     private(set) var damagedEnd: LogPosition?
 
-    /// How many of the segments hold what was found.
+    /// The number of segments that contain the recovered entries.
     private(set) var usedCount = 0
 
-    /// The segments that were given, with their largest indexes.
+    /// The input segments, updated with their largest indexes.
     private(set) var segments: [LogSegment]
 
-    /// Of the last reset.
+    /// The position of the last reset.
     private var base = LogPosition.zero
 
-    /// Where the log ends, as far as it was found.
+    /// The end of the recovered log.
     var lastPosition: LogPosition { self.entries.last?.position ?? self.base }
 
-    /// The last position of all that can be read, however much is missing before it, and its record's number.
+    /// The position and number of the last readable record, however much is missing before it.
     private var newest = LogPosition.zero
     private var newestNumber: UInt64 = 0
 
+    /// Recovers a log.
+    ///
     /// - Parameters:
-    ///   - segments: In the order of their numbers, without gaps.
-    ///   - contents: What is in each.
-    ///   - known: How far everything was durable at some time.
+    ///   - segments: The segments in order of their numbers, without gaps.
+    ///   - contents: The bytes of each segment.
+    ///   - known: The last recorded point up to which the log was durable.
     init(_ segments: [LogSegment], contents: [[UInt8]], known: KnownEnd) {
         self.segments = segments
         guard let first = segments.first else {
@@ -81,7 +86,9 @@ struct LogRecovery {
         if isDamaged { self.damagedEnd = max(self.newest, self.lastPosition) }
     }
 
-    /// - Returns: False where something is missing that was durable.
+    /// Reads one segment.
+    ///
+    /// Returns false if data that was once durable is missing.
     private mutating func read(_ bytes: [UInt8], _ index: Int, before following: LogSegment?) -> Bool {
         var offset = 0
         var openBatch: UInt64?
@@ -108,7 +115,8 @@ struct LogRecovery {
         return false
     }
 
-    /// The next record: of the open batch, or the first of the next one, at the next block.
+    /// Returns the next record of the open batch, or the first record of the next batch, which starts at the next
+    /// block.
     private func record(_ bytes: [UInt8], at offset: Int, in openBatch: UInt64?) -> LogRecord.Found? {
         let start = openBatch == nil ? Self.blockStart(from: offset) : offset
         guard let found = LogRecord.read(bytes, at: start) else { return nil }
@@ -123,7 +131,9 @@ struct LogRecovery {
         (offset + Self.blockBytes - 1) / Self.blockBytes * Self.blockBytes
     }
 
-    /// - Returns: False for an entry that can't follow those before it.
+    /// Adds a record to the recovered log.
+    ///
+    /// Returns false for an entry that cannot follow the previous ones.
     private mutating func take(_ found: LogRecord.Found, _ segment: Int) -> Bool {
         switch found.record.content {
         case .entry(let entry):
@@ -144,9 +154,10 @@ struct LogRecovery {
         return true
     }
 
-    // MARK: Behind what can't be read
+    // MARK: Scanning past unreadable data
 
-    /// Records that are whole and begin a block, and those of their batches that follow them, from a place on.
+    /// Returns the intact records at or after `offset` that start a block, and the records of their batches that follow
+    /// them.
     private static func batches(in bytes: [UInt8], from offset: Int) -> [LogRecord.Found] {
         var found: [LogRecord.Found] = []
         var start = Self.blockStart(from: offset)

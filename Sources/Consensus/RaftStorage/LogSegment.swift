@@ -1,12 +1,12 @@
 import CoreTypes
 
-/// What a segment's name says: its number, and those of its first batch and record.
+/// A segment file of the log, whose name holds its number and the numbers of its first batch and first record.
 struct LogSegment: Hashable, Comparable {
     var number: UInt64
     var firstBatch: UInt64
     var firstRecord: UInt64
 
-    /// The largest index in it, as far as is known.
+    /// The largest known index in the segment.
     var lastIndex = LogIndex.zero
 
     private static let prefix = "log"
@@ -22,7 +22,7 @@ struct LogSegment: Hashable, Comparable {
         self.firstRecord = firstRecord
     }
 
-    /// Nil where a file isn't a segment.
+    /// Parses a file name, or returns nil if it is not the name of a segment.
     init?(name: String) {
         let parts = name.split(separator: "-", omittingEmptySubsequences: false)
         let numbers = parts.dropFirst().compactMap { UInt64($0, radix: 16) }
@@ -38,7 +38,9 @@ struct LogSegment: Hashable, Comparable {
 
     static func < (left: LogSegment, right: LogSegment) -> Bool { left.number < right.number }
 
-    /// The newest segments without a gap: what lies before one was discarded, and came back behind a crash.
+    /// Returns the newest run of consecutive segments.
+    ///
+    /// Segments before a gap were discarded and reappeared after a crash.
     static func newest(of segments: [LogSegment]) -> [LogSegment] {
         var newest: [LogSegment] = []
         for segment in segments.sorted() {

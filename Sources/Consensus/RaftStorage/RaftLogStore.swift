@@ -3,46 +3,49 @@ package import Environment
 package import RaftCore
 import WireFormat
 
-/// The storage of one replica: hard state, log and snapshot in a directory of its own.
+/// The storage of one replica, which keeps the hard state, the log and the snapshot in a dedicated directory.
 ///
-/// | file | |
+/// | file | contents |
 /// | --- | --- |
 /// | `state` | ``HardStateSlots`` |
-/// | `log-NUMBER-BATCH-RECORD` | ``LogSegment``, of ``LogRecord``s; `log.new` while it is written again |
+/// | `log-NUMBER-BATCH-RECORD` | a ``LogSegment`` of ``LogRecord``s; named `log.new` while it is being rewritten |
 /// | `snapshot-TERM-INDEX` | ``SnapshotFile`` |
 ///
 /// ## Order of calls
-/// `write`, then `synchronize`, and again: what one `write` is given becomes durable together (group commit), and a batch is
-/// begun only when the one before is durable, which is what ``LogRecovery`` relies on.
+/// Alternate `write` and `synchronize`. Everything passed to one `write` becomes durable together (group commit). A
+/// batch
+/// starts only after the previous one is durable, which ``LogRecovery`` relies on.
 ///
-/// - Important: Behind an error nothing may be called any more: the store is opened anew, as nobody knows what is durable
-///   after a failed sync. What is found then is made durable by writing it again.
+/// - Important: After an error, call nothing else and reopen the store, because it is unknown what is durable after a
+///   failed
+///   sync. Reopening makes the recovered data durable by rewriting it.
 ///
-/// Isolation: one thread uses it.
+/// Isolation: a single thread.
 package final class RaftLogStore {
     package struct Configuration: Hashable, Sendable {
-        /// A segment that is larger than this is followed by a new one.
+        /// The size above which a new segment is started.
         package var segmentBytes = 16 << 20
 
-        /// By how much a segment gets longer at once, in zeros behind what is written; 0: only by what is written.
+        /// The number of bytes by which a segment is extended with zeros ahead of the data, or 0 to disable
+        /// preallocation.
         ///
-        /// A sync that finds the file as long as before is faster.
+        /// A sync is faster if the file's length has not changed.
         package var preparedBytes = 1 << 20
 
-        /// Mistakes that it makes on purpose.
+        /// The bugs to enable deliberately, for testing.
         package var plantedBugs: PlantedBugs = []
 
         package init() {}
     }
 
-    /// The segment that is written to.
+    /// The segment that is being written.
     private struct OpenSegment {
         let file: any DiskFile
 
-        /// Where the next batch begins.
+        /// The offset at which the next batch starts.
         var end = 0
 
-        /// Of the file; between the two there are zeros.
+        /// The size of the file, which contains only zeros after `end`.
         var byteCount = 0
     }
 
@@ -52,19 +55,19 @@ package final class RaftLogStore {
     private var slots: HardStateSlots
     private var content: HardStateSlots.Content
 
-    /// On disk, oldest first; those of ``current`` and before.
+    /// The segments on disk, oldest first, up to and including ``current``.
     private var segments: [LogSegment]
 
-    /// Behind what was found damaged: they go before anything is written.
+    /// The segments after a damaged part, which are removed before anything is written.
     private var stale: [LogSegment]
     private var current: OpenSegment?
     private var next: LogRecord.Place
     private var lastPosition: LogPosition
 
-    /// What was found doesn't belong behind the snapshot: the log begins anew with what is written next.
+    /// The reset to write with the next batch, because the recovered log does not continue from the snapshot.
     private var pendingReset: LogPosition?
 
-    /// The slots don't know yet that something was cut off.
+    /// Whether the log was truncated and the hard state slots do not record that yet.
     private var isCut: Bool
     private var isBatchOpen = false
     private var hasNewName = false
@@ -74,7 +77,7 @@ package final class RaftLogStore {
 
     // MARK: Opening
 
-    /// Makes the storage of a new replica: with what a founding member begins with, or with nothing.
+    /// Creates the storage of a new replica, either with a founding member's initial state or empty.
     package static func create(
         _ state: RecoveredState,
         disk: any Disk,
@@ -101,7 +104,7 @@ package final class RaftLogStore {
         let content = HardStateSlots.Content(hardState: state.hardState)
         let slots = try HardStateSlots(content, number: 0, disk: disk, directory: directory)
         let nothing = LogRecovery([], contents: [], known: content.known)
-        // Who opens it begins another segment.
+        // Skip preallocation, because opening the store starts a new segment.
         var configuration = configuration
         configuration.preparedBytes = 0
         let store = RaftLogStore(disk, directory, configuration, slots, content, nothing)
@@ -109,7 +112,7 @@ package final class RaftLogStore {
         try store.synchronize()
     }
 
-    /// Opens what is there, makes it durable, and says what it is.
+    /// Opens existing storage, makes its contents durable and returns them.
     package static func open(
         disk: any Disk,
         directory: String,
@@ -125,7 +128,7 @@ package final class RaftLogStore {
         throw .hardStateLost(directory: directory)
     }
 
-    /// Nil where no hard state can be read.
+    /// Recovers the storage, or returns nil if no hard state can be read.
     private static func find(
         disk: any Disk,
         directory: String,
@@ -143,7 +146,7 @@ package final class RaftLogStore {
         for segment in Set(all).subtracting(segments).sorted() { try disk.remove("\(directory)/\(segment.name)") }
         try disk.synchronizeDirectory(directory)
         let recovery = LogRecovery(segments, contents: contents, known: newest.content.known)
-        // A batch is begun when those before it are durable: the newest may be in doubt, unless its end was noted.
+        // All batches but the newest are durable. The newest is in doubt unless its end was recorded.
         if recovery.usedCount > 0, recovery.next.number > newest.content.known.nextRecord,
             !configuration.plantedBugs.contains(.trustsPageCache)
         {
@@ -196,7 +199,8 @@ package final class RaftLogStore {
         return state
     }
 
-    /// Leaves out a log that doesn't follow the snapshot: the reset that belongs to it was lost, or what lies between was.
+    /// Drops a log that does not continue from the snapshot, because its reset record or the entries in between were
+    /// lost.
     private func align(_ state: inout RecoveredState) {
         let base = state.snapshot?.position ?? .zero
         guard let first = state.entries.first, let last = state.entries.last else { return }
@@ -218,15 +222,15 @@ package final class RaftLogStore {
         _ disk: any Disk
     ) throws(EnvironmentError) -> [UInt8] {
         let file = try disk.openFile("\(directory)/\(name)")
-        // A process that was killed may have left what never reached the disk.
+        // A killed process may have left data that has not reached the disk yet.
         try file.synchronize()
         return try file.read(at: 0, count: Int(try file.size))
     }
 
-    /// Writes a segment again, into a file that takes its place.
+    /// Rewrites a segment into a new file that replaces it.
     ///
-    /// Behind a sync that failed Linux shows what it couldn't write as if it were there, and lets later syncs succeed: only what
-    /// this process has written is known to be durable.
+    /// After a failed sync, Linux still returns the unwritten data and lets later syncs succeed, so only data that this
+    /// process has written is known to be durable.
     ///
     /// Source: Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020.
     private static func renew(
@@ -245,7 +249,9 @@ package final class RaftLogStore {
 
     // MARK: Writing
 
-    /// Writes these one behind the other; hard states are durable when this returns, the rest when ``synchronize()`` does.
+    /// Performs the writes in order.
+    ///
+    /// Hard states are durable when this returns, and entries when ``synchronize()`` returns.
     package func write(_ writes: [LogWrite]) throws(EnvironmentError) {
         precondition(!self.isBatchOpen, "a batch begins when the one before is durable")
         if let hardState = writes.last(where: { $0.hardState != nil })?.hardState {
@@ -267,7 +273,7 @@ package final class RaftLogStore {
         try self.append(contents)
     }
 
-    /// With what is known to be durable of the log.
+    /// Writes the hard state together with the known durable end of the log.
     private func writeSlots() throws(EnvironmentError) {
         self.content.known = KnownEnd(nextRecord: self.next.number, position: self.lastPosition)
         try self.slots.write(self.content)
@@ -276,7 +282,7 @@ package final class RaftLogStore {
 
     private func removeStale() throws(EnvironmentError) {
         guard !self.stale.isEmpty else { return }
-        // The newest first: as long as one is left, what lies between is known to be missing.
+        // Remove the newest first, so that any segment left after a crash still shows that entries are missing.
         while let segment = self.stale.popLast() { try self.disk.remove(self.path(segment)) }
         try self.disk.synchronizeDirectory(self.directory)
     }
@@ -306,9 +312,9 @@ package final class RaftLogStore {
         self.isBatchOpen = true
     }
 
-    /// How many zeros follow a batch at the end of a segment's file.
+    /// Returns the number of zeros to preallocate after a batch at the end of a segment's file.
     ///
-    /// None where the batch is large: writing its place twice would take longer than is won.
+    /// A large batch gets none, because writing that space twice would cost more time than it saves.
     private func preparedCount(behind batchBytes: Int, from start: Int) -> Int {
         guard batchBytes <= self.configuration.preparedBytes / 16 else { return 0 }
         let end = min(start + self.configuration.preparedBytes, self.configuration.segmentBytes)
@@ -336,7 +342,7 @@ package final class RaftLogStore {
         self.hasNewName = true
     }
 
-    /// Makes everything durable that was written.
+    /// Makes all previous writes durable.
     package func synchronize() throws(EnvironmentError) {
         guard self.isBatchOpen, let segment = self.current else { return }
         try segment.file.synchronize()
@@ -345,13 +351,17 @@ package final class RaftLogStore {
         self.isBatchOpen = false
     }
 
-    /// Notes how far the log is durable, so that what is lost of its end is missed: for when there is nothing else to do.
+    /// Records the durable end of the log, so that a later loss of its tail is detected.
+    ///
+    /// Call this when the replica is idle.
     package func noteEnd() throws(EnvironmentError) {
         guard !self.isBatchOpen, !self.isCut, self.content.known.nextRecord != self.next.number else { return }
         try self.writeSlots()
     }
 
-    /// Removes log and snapshot of a replica that isn't a member any more; what it voted stays, and how far its log went.
+    /// Removes the log and snapshot of a replica that is no longer a member.
+    ///
+    /// Its vote and the former end of its log are kept.
     package func erase() throws(EnvironmentError) {
         precondition(!self.isBatchOpen, "what is removed is durable")
         let floor = max(self.lastPosition, self.snapshot?.metadata.position ?? .zero)
@@ -373,7 +383,7 @@ package final class RaftLogStore {
         self.isCut = false
     }
 
-    /// Removes segments of which only entries through `index` count.
+    /// Removes the segments that contain no valid entry after `index`.
     package func discard(through index: LogIndex) throws(EnvironmentError) {
         var isChanged = false
         while self.segments.count > 1, self.segments[0].lastIndex <= index {

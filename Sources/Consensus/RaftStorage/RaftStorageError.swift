@@ -1,15 +1,17 @@
 package import CoreTypes
 package import Environment
 
-/// Why a replica can't use its storage.
+/// An error in a replica's storage.
 package enum RaftStorageError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The disk refused; what was written last may be there or not, and the store must be opened again.
+    /// A disk operation failed.
+    ///
+    /// The last write may or may not be stored, and the store must be reopened.
     case disk(EnvironmentError)
-    /// There is nothing to start from: what was voted isn't known.
+    /// The hard state cannot be read, so the replica's vote is unknown and it cannot start.
     case hardStateLost(directory: String)
-    /// Made by something else, or by a later version.
+    /// The directory contains files from another program or from a newer version.
     case notEmpty(directory: String)
-    /// A file is as long as it should be, and not what was written.
+    /// A snapshot file has the expected length but the wrong contents.
     case snapshotDamaged(LogPosition, reason: String)
 
     package var description: String {

@@ -4,8 +4,10 @@ package import Environment
 package import RaftCore
 import WireFormat
 
-/// A snapshot on disk: chunks of ``chunkBytes``, each with the CRC-32 of its number and its bytes behind it; then what it stands
-/// for, the length of that, its CRC-32 and ``magic``.
+/// A snapshot on disk.
+///
+/// The file consists of chunks of ``chunkBytes``, each followed by the CRC-32 of its number and its bytes. After them
+/// come the metadata, its length, its CRC-32 and ``magic``.
 package struct SnapshotFile: Sendable {
     package let metadata: SnapshotMetadata
     private let file: any DiskFile
@@ -15,7 +17,7 @@ package struct SnapshotFile: Sendable {
     private static let tailBytes = 12
     static let magic: UInt32 = 0x5053_4557
 
-    /// What a snapshot stands for takes less.
+    /// An upper bound on the size of the metadata.
     private static let metadataLimit = 1 << 20
     private static let prefix = "snapshot"
     static let draftName = "snapshot.new"
@@ -25,7 +27,7 @@ package struct SnapshotFile: Sendable {
         return ([Self.prefix] + numbers).joined(separator: "-")
     }
 
-    /// Nil where a file isn't a snapshot.
+    /// Returns the position in a snapshot's file name, or nil if the name is not that of a snapshot.
     static func position(_ name: String) -> LogPosition? {
         let parts = name.split(separator: "-", omittingEmptySubsequences: false)
         let numbers = parts.dropFirst().compactMap { UInt64($0, radix: 16) }
@@ -36,7 +38,7 @@ package struct SnapshotFile: Sendable {
 
     // MARK: Reading
 
-    /// Opens it and reads what it stands for; nil where that isn't whole.
+    /// Opens a snapshot and reads its metadata, or returns nil if the metadata is damaged.
     init?(_ path: String, position: LogPosition, disk: any Disk) throws(EnvironmentError) {
         self.file = try disk.openFile(path)
         let size = Int(try self.file.size)
@@ -62,7 +64,7 @@ package struct SnapshotFile: Sendable {
         unsafe bytes.withUnsafeBytes { unsafe CRC32.checksum($0, behind: former) }
     }
 
-    /// Bytes of the state from `offset` on.
+    /// Returns `count` bytes of the state, starting at `offset`.
     package func read(at offset: Int, count: Int) throws(RaftStorageError) -> [UInt8] {
         precondition(offset >= 0 && count >= 0 && offset + count <= self.metadata.byteCount, "a part of the state")
         var result: [UInt8] = []
@@ -94,7 +96,7 @@ package struct SnapshotFile: Sendable {
         return content
     }
 
-    /// Reads everything.
+    /// Verifies the checksums of all chunks.
     package func verify() throws(RaftStorageError) {
         var offset = 0
         while offset < self.metadata.byteCount {
@@ -105,7 +107,7 @@ package struct SnapshotFile: Sendable {
 
     // MARK: Writing
 
-    /// Takes the state in parts of any size.
+    /// A writer of a snapshot file, which accepts the state in parts of any size.
     package struct Writer {
         let file: any DiskFile
         private var open: [UInt8] = []
@@ -131,7 +133,9 @@ package struct SnapshotFile: Sendable {
             try self.file.append(writer.bytes)
         }
 
-        /// Ends the file and makes it durable; it has no name of its own yet.
+        /// Completes the file and makes it durable.
+        ///
+        /// It still has its temporary name.
         mutating func finish(_ position: LogPosition, _ membership: Membership) throws(EnvironmentError) {
             if !self.open.isEmpty { try self.writeChunk(self.open[...]) }
             self.open = []
@@ -151,12 +155,12 @@ package struct SnapshotFile: Sendable {
 }
 
 extension RaftLogStore {
-    /// Begins to write a snapshot; one that was begun before and not installed is given up.
+    /// Starts writing a snapshot, and abandons any earlier one that was not installed.
     package func makeSnapshot() throws(EnvironmentError) -> SnapshotFile.Writer {
         SnapshotFile.Writer(try self.disk.createDraft("\(self.directory)/\(SnapshotFile.draftName)"))
     }
 
-    /// Makes a snapshot the newest; what it stands for counts from here on, and others are removed.
+    /// Makes a written snapshot the current one, and removes all others.
     package func install(
         _ writer: SnapshotFile.Writer,
         position: LogPosition,
@@ -180,11 +184,9 @@ extension RaftLogStore {
         }
     }
 
-    /// Opens the newest snapshot that is whole.
+    /// Opens the newest intact snapshot, and returns the position of a newer, damaged one if there is any.
     ///
-    /// One that is damaged stays where it is: it says that the log isn't all there ever was.
-    ///
-    /// - Returns: The position of a newer one, which is damaged.
+    /// A damaged snapshot is left on disk, because it shows that the log is incomplete.
     func findSnapshot(_ names: [String]) throws(EnvironmentError) -> LogPosition? {
         var damaged: LogPosition?
         let positions = names.compactMap { SnapshotFile.position($0) }.sorted { $0.index > $1.index }

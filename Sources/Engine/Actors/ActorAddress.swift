@@ -1,12 +1,13 @@
-/// Who an actor is: the same after moves and restarts, and in later versions of its program.
+/// The identity of an actor, which is stable across moves, restarts and later versions of its program.
 package struct ActorAddress: Hashable, Sendable {
-    /// The name under which its program runs, such as `shop.fl`.
+    /// The name under which the actor's program runs, such as `shop.fl`.
     package let program: String
 
-    /// What the program calls its type.
+    /// The name of the actor's type in its program.
     package let type: String
 
-    /// The canonical encoding of its key, as ``ValueCodec/encodeKey(_:into:)`` writes it; nil where a type has one actor.
+    /// The canonical encoding of the key, as written by ``ValueCodec/encodeKey(_:into:)``, or nil if the type has only
+    /// one actor.
     package let key: [UInt8]?
 
     package init(program: String, type: String, key: [UInt8]? = nil) {
@@ -15,13 +16,14 @@ package struct ActorAddress: Hashable, Sendable {
         self.key = key
     }
 
-    /// An actor whose key is a text.
+    /// Creates the address of an actor whose key is a string.
     package init(program: String, type: String, textKey: String) {
         self.init(program: program, type: type, key: ValueCodec.encoding(ofText: textKey))
     }
 }
 
-/// A question of somebody who isn't an actor, and waits for its answer: the top level of a program, a service.
+/// A request from a client that is not an actor and waits for the reply, such as the top level of a program or a
+/// service.
 package struct ActorQuestion: Hashable, Sendable {
     package let client: Int64
     package let number: Int64
@@ -32,18 +34,20 @@ package struct ActorQuestion: Hashable, Sendable {
     }
 }
 
-/// Where a message goes.
+/// The destination of a message.
 package enum ActorTarget: Hashable, Sendable {
     case actor(ActorAddress)
 
-    /// The message is the answer.
+    /// A client, for which the message is the reply to its request.
     case client(ActorQuestion)
 }
 
 // MARK: Bytes
 
 extension ActorAddress {
-    /// The encoded value that programs have of it: equal for equal addresses, and for no others.
+    /// The encoded value that represents the address in programs.
+    ///
+    /// Two encodings are equal exactly if the addresses are equal.
     package var encoding: [UInt8] {
         var buffer = ByteBuffer()
         buffer.append(ValueCodec.Mark.map)
@@ -52,7 +56,7 @@ extension ActorAddress {
         Self.append("program", self.program, to: &buffer)
         if let key = self.key {
             Self.append(ValueCodec.Mark.keyword, Array("key".utf8)[...], to: &buffer)
-            // Text has its length in front only where it is part of a value.
+            // A string has a length prefix inside a value, but not as a key.
             if let mark = key.first, ValueCodec.Mark.isText(mark) {
                 Self.append(mark, key.dropFirst(), to: &buffer)
             } else {
@@ -62,7 +66,7 @@ extension ActorAddress {
         return buffer.bytes.array
     }
 
-    /// - Returns: Nil where the bytes are no address.
+    /// Decodes an address, or returns nil if the bytes are not one.
     package init?(encoding: [UInt8]) {
         var arena = Arena(limitBytes: ActorLimits.valueBytes * 4, firstBytes: 512)
         guard let value = try? ValueCodec.decode(encoding, in: &arena),

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// What an actor's functions do with exact data: a part of the transaction that its turn is.
+/// Access to the store from an actor's functions, as part of the transaction of the actor's turn.
 extension ActorHost {
     mutating func performOnData(
         _ builtin: Builtin,
@@ -61,13 +61,15 @@ extension ActorHost {
     }
 
     private func checkMayUseData(_ builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
-        // An invariant only looks.
+        // An invariant may only read.
         guard self.work == nil || !(self.mayAct || builtin == .get || builtin == .contains) else { return }
         let message = "\(builtin.name) works on exact data only where an actor takes a message"
         throw EvaluationError(.host(message: message), at: range)
     }
 
-    /// Those of the program come first, then those that this message has named.
+    /// Resolves a handle to a collection.
+    ///
+    /// The program's references are numbered first, then those created while handling this message.
     func dataReference(_ value: Value) -> DataReference? {
         guard value.dataForm != nil else { return nil }
         let known = self.actors.program.references
@@ -98,7 +100,9 @@ extension ActorHost {
 
     // MARK: Transactions
 
-    /// The turn is one already: this only takes back what it has done where it fails.
+    /// Starts a nested transaction.
+    ///
+    /// The turn is already a transaction, so this only allows the nested changes to be rolled back on failure.
     mutating func beginTransaction(
         _ limit: Value,
         for builtin: Builtin,
@@ -126,7 +130,7 @@ extension ActorHost {
 }
 
 extension Value {
-    /// What an option may be.
+    /// The value as a constant for an option, or nil if options cannot have its type.
     fileprivate var word: Constant {
         switch self.tag {
         case .boolean: .boolean(self.isTruthy)

@@ -1,42 +1,45 @@
 internal import CoreTypes
 package import FluentSyntax
 
-/// The world of an actor's functions: who it is, and a ``ActorStep`` that grows with what they do.
+/// The host of an actor's functions, which provides the actor's identity and collects their effects in an
+/// ``ActorStep``.
 struct ActorHost: ~Copyable, MachineHost {
     let actors: CompiledActors
     private var itself = ActorAddress(program: "", type: "")
 
-    /// What the call began with, which stays in its place as long as it runs.
+    /// The state at the start of the call, which does not change during the call.
     private var state = Value.nil
     private var moment = ActorMoment(millisecondsSince1970: 0, seed: 0)
 
-    /// Whether the function may do anything but answer.
+    /// Whether the function may have effects in addition to returning a value.
     private(set) var mayAct = false
     private var step = ActorStep()
     private var effectCount = 0
     private var effectBytes = 0
     private var identifierCount: UInt64 = 0
 
-    /// What the turn does with exact data; nil where a function only makes a state.
+    /// The turn's reads and writes of the store, or nil if the function only computes a state.
     var work: DataWork?
 
-    /// Exact data that functions have named since they were called.
+    /// The store references that functions have created during the current call.
     var namedData: [DataReference] = []
 
-    /// Looks into actors; nil but for invariants.
+    /// A function that returns the state of an actor.
+    ///
+    /// It is set only for invariants.
     var stateOf: ((ActorAddress) throws(EvaluationError) -> [UInt8]?)?
 
-    /// Where actors may be spawned; nil in a process that is alone.
+    /// The nodes on which actors can be spawned, or nil in a standalone process.
     var nodes: ActorNodes?
 
-    /// The number of the next question, where the actor may wait for its answer.
+    /// The number of the next request, or nil if the actor cannot wait for replies.
     var question: Int64?
 
     init(_ actors: CompiledActors) {
         self.actors = actors
     }
 
-    /// The next call is for this actor.
+    /// Prepares the host for a call on behalf of an actor.
     mutating func begin(_ itself: ActorAddress, state: Value, at moment: ActorMoment, mayAct: Bool) {
         self.itself = itself
         self.state = state
@@ -49,7 +52,7 @@ struct ActorHost: ~Copyable, MachineHost {
         self.namedData = []
     }
 
-    /// What the call has done.
+    /// Returns and clears the effects of the call.
     mutating func takeStep(isTaken: Bool) -> ActorStep {
         var step = ActorStep()
         swap(&step, &self.step)
@@ -93,7 +96,7 @@ struct ActorHost: ~Copyable, MachineHost {
         }
     }
 
-    // MARK: Answers
+    // MARK: Queries
 
     private func key(at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
         guard let key = self.itself.key else { return .nil }
@@ -125,7 +128,9 @@ struct ActorHost: ~Copyable, MachineHost {
         return value
     }
 
-    /// In the form of RFC 9562, version 4; the same ones when the step is run again.
+    /// Returns a version 4 UUID (RFC 9562).
+    ///
+    /// Re-running the step produces the same identifiers.
     private mutating func makeIdentifier() -> String {
         self.identifierCount += 1
         var high = SplitMix64(seed: UInt64(truncatingIfNeeded: self.moment.seed >> 64) &+ self.identifierCount)
@@ -192,7 +197,7 @@ struct ActorHost: ~Copyable, MachineHost {
         return .nil
     }
 
-    /// Counts one more thing that the step does.
+    /// Adds one effect to the step's totals, and throws if a limit is exceeded.
     private mutating func count(_ bytes: Int, _ builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
         self.effectCount += 1
         self.effectBytes += bytes
@@ -288,7 +293,7 @@ struct ActorHost: ~Copyable, MachineHost {
 }
 
 extension ActorStep.Send {
-    /// What `send-after` is given: milliseconds, or a text like `"5 min"`.
+    /// Parses the delay of `send-after`, which is a number of milliseconds or a string such as `"5 min"`.
     package static func delay(_ value: Value, at range: SourceRange) throws(EvaluationError) -> Int64 {
         let constant: Constant =
             value.has(.integer) ? .integer(value.integer) : value.has(.string) ? .string(value.text.array) : .nil

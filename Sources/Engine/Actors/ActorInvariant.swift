@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A `define-invariant`, evaluated: what holds at all times, for whoever simulates a program.
+/// An evaluated `define-invariant`: a condition that must always hold when a program is simulated.
 package struct ActorInvariant: Sendable {
     package let name: String
     let condition: Constant
@@ -8,9 +8,10 @@ package struct ActorInvariant: Sendable {
 }
 
 extension Machine where Host: ~Copyable {
-    /// The invariant that a `define-invariant` gave to the host; to be called when ``actorDefinition(held:name:at:)`` is.
+    /// Returns the invariant that a `define-invariant` passed to the host.
     ///
-    /// - Throws: A global that it uses holds what can't travel.
+    /// Call it at the same point as ``actorDefinition(held:name:at:)``. It throws if the condition uses a global whose
+    /// value cannot be serialised.
     package func invariant(
         held number: Int,
         name: String,
@@ -21,16 +22,16 @@ extension Machine where Host: ~Copyable {
 }
 
 extension ActorMachine {
-    /// Looks whether an invariant of the program holds.
+    /// Evaluates an invariant of the program.
     ///
     /// - Parameters:
-    ///   - invariant: Its place in ``CompiledActors/invariants``.
-    ///   - program: The name that its actors have.
-    ///   - moment: The world for this.
-    ///   - source: Where it reads distributed maps.
-    ///   - state: Gives the encoded state of an actor; nil where there is no such actor.
-    /// - Returns: The condition's value.
-    /// - Throws: What the condition fails with.
+    ///   - invariant: The index in ``CompiledActors/invariants``.
+    ///   - program: The program name of the actors.
+    ///   - moment: The time and random seed for the call.
+    ///   - source: The source from which distributed maps are read.
+    ///   - state: A function that returns the encoded state of an actor, or nil if the actor does not exist.
+    /// - Returns: Whether the condition holds.
+    /// - Throws: The error with which the condition fails.
     package mutating func holds(
         _ invariant: Int,
         of program: String,

@@ -1,23 +1,25 @@
-/// What actors may take.
+/// The resource limits of actors.
 package enum ActorLimits {
-    /// Bytes of an encoded state or message.
+    /// The maximum size in bytes of an encoded state or message.
     package static let valueBytes = DataLimits.valueBytes
 
-    /// Messages, new actors, copies and lines of one step together.
+    /// The maximum total number of messages, new actors, state copies and output lines in one step.
     package static let effects = 10_000
 
-    /// Bytes of these together.
+    /// The maximum total size in bytes of the effects of one step.
     package static let effectBytes = 16 << 20
 
-    /// Bytes of the states of a program's actors that aren't durable, on one node; their timers may take as much.
+    /// The maximum size in bytes of the states of a program's transient actors on one node.
+    ///
+    /// Their timers may use the same amount.
     package static let transientBytes = 1 << 30
 
-    /// Bytes of the messages that such actors have sent, or are to get, on one node.
+    /// The maximum size in bytes of the outgoing and incoming messages of transient actors on one node.
     package static let waitingBytes = 256 << 20
 
-    /// Bytes of the encoded name of a timer.
+    /// The maximum size in bytes of the encoded name of a timer.
     package static let timerNameBytes = 255
 
-    /// Bytes after which a batch for another node takes no further letter.
+    /// The size in bytes at which a batch for another node accepts no more messages.
     package static let batchBytes = 256 << 10
 }

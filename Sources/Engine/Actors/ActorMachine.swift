@@ -1,8 +1,11 @@
 package import FluentSyntax
 
-/// Runs actors a message at a time: one for each thread.
+/// An interpreter that runs actors one message at a time.
 ///
-/// It knows no clock, disk or other actor: states and messages come and go as bytes of ``ValueCodec``.
+/// Each thread has its own.
+///
+/// It has no access to clocks, disks or other actors. States and messages are passed as bytes in the ``ValueCodec``
+/// encoding.
 package struct ActorMachine: ~Copyable {
     let actors: CompiledActors
     var machine: Machine<ActorHost>
@@ -12,22 +15,24 @@ package struct ActorMachine: ~Copyable {
         self.machine = Machine(program: actors.program, limits: limits, host: ActorHost(actors))
     }
 
-    /// Makes steps that run long look at `isCancelled` now and then, and fail when it says so.
+    /// Makes long-running steps check `isCancelled` periodically and fail when it returns true.
     package mutating func stop(when isCancelled: @escaping @Sendable () -> Bool) {
         self.machine.stop(when: isCancelled)
     }
 
-    /// Where actors are spawned from now on; nil in a process that is alone.
+    /// Sets the nodes on which actors are spawned.
+    ///
+    /// Pass nil in a standalone process.
     package mutating func use(_ nodes: ActorNodes?) { self.machine.host.nodes = nodes }
 
-    /// The encoded state with which an actor begins.
+    /// Returns the encoded initial state of an actor.
     ///
     /// - Parameters:
-    ///   - type: Its place in ``CompiledActors/types``.
-    ///   - itself: Who it is.
-    ///   - moment: The world for this.
-    /// - Returns: Bytes of ``ValueCodec``.
-    /// - Throws: What `:state` fails with, or that its value can't be stored.
+    ///   - type: The index in ``CompiledActors/types``.
+    ///   - itself: The address of the actor.
+    ///   - moment: The time and random seed for the call.
+    /// - Returns: The state in the ``ValueCodec`` encoding.
+    /// - Throws: The error with which `:state` fails, or an error if its value cannot be stored.
     package mutating func initialState(
         of type: Int,
         for itself: ActorAddress,
@@ -40,9 +45,9 @@ package struct ActorMachine: ~Copyable {
         return try state.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 
-    /// The kind of the state with which actors of a type begin, with the names of its fields: `map of count, items`.
+    /// Returns a description of a type's initial state, with its field names, such as `map of count, items`.
     ///
-    /// - Returns: Empty where that says nothing about later states, or needs a key.
+    /// The result is empty if the initial state implies nothing about later states or depends on a key.
     package mutating func shape(of type: Int) -> String {
         let nobody = ActorAddress(program: "", type: self.actors.types[type].name)
         guard
@@ -58,12 +63,12 @@ package struct ActorMachine: ~Copyable {
         return names.isEmpty ? state.typeName : "\(state.typeName) of \(names.sorted().joined(separator: ", "))"
     }
 
-    /// Whether a type says how to make its states of older ones.
+    /// Returns whether a type defines how to upgrade its older states.
     package func upgrades(_ type: Int) -> Bool { self.actors.functions[type].upgrade != nil }
 
-    /// A state that an older version of the type has left, as this one wants it.
+    /// Converts a state from an older version of the type to the current version.
     ///
-    /// - Returns: The same bytes where the type has no `:upgrade`.
+    /// Returns the same bytes if the type has no `:upgrade`.
     package mutating func upgrade(
         _ state: [UInt8],
         from version: Int64,
@@ -80,16 +85,16 @@ package struct ActorMachine: ~Copyable {
         return try new.encodedForActors(by: .distributedActor, "the state", at: self.range(of: function))
     }
 
-    /// Gives an actor one message.
+    /// Runs an actor on one message.
     ///
     /// - Parameters:
-    ///   - type: Its place in ``CompiledActors/types``.
-    ///   - itself: Who it is.
-    ///   - state: Its encoded state.
+    ///   - type: The index in ``CompiledActors/types``.
+    ///   - itself: The address of the actor.
+    ///   - state: The actor's encoded state.
     ///   - message: The ``ActorMessage/content``.
-    ///   - moment: The world for this step.
-    /// - Returns: What it did, which is still to be done.
-    /// - Throws: What the clause that took the message fails with; nothing of what it did is to be kept then.
+    ///   - moment: The time and random seed for the step.
+    /// - Returns: The effects of the step, which the caller must still apply.
+    /// - Throws: The error with which the matching clause fails. All effects of the step must then be discarded.
     package mutating func step(
         _ type: Int,
         _ itself: ActorAddress,
@@ -105,7 +110,7 @@ package struct ActorMachine: ~Copyable {
         return self.machine.host.takeStep(isTaken: taken.isTruthy)
     }
 
-    /// The same for a step that may use exact data: what it does is added to what the turn has done.
+    /// Runs an actor on one message with access to the store, and adds its reads and writes to the turn's `work`.
     package mutating func step(
         _ type: Int,
         _ itself: ActorAddress,
@@ -119,7 +124,7 @@ package struct ActorMachine: ~Copyable {
         }
     }
 
-    /// Adds what a function does to exact data to `work`, or nothing where it fails.
+    /// Runs `body` and adds its store operations to `work`, or rolls them back if it throws.
     mutating func working<Result>(
         on work: inout DataWork?,
         _ body: (inout ActorMachine) throws(EvaluationError) -> Result

@@ -1,6 +1,6 @@
-/// Messages that nobody's program has written.
+/// Messages that the runtime generates.
 extension ActorMessage {
-    /// What somebody gets who watched an actor: `(down ACTOR REASON)`.
+    /// Returns the message that the watchers of an actor receive: `(down ACTOR REASON)`.
     package static func down(_ actor: ActorAddress, reason: String) -> [UInt8] {
         var arena = Self.makeArena()
         let notice = actor.value(in: &arena).flatMap { actor in
@@ -11,9 +11,9 @@ extension ActorMessage {
         return Self.encoding(of: notice)
     }
 
-    /// What whoever waits for the answer to a message gets instead: a client the reason, an actor `(failed QUESTION REASON)`.
+    /// Returns the failure notice that replaces the reply to a message, or nil if no caller is waiting.
     ///
-    /// - Returns: Nil where nobody waits.
+    /// A client receives the reason, and an actor receives `(failed REQUEST REASON)`.
     package static func failure(of content: [UInt8], reason: String) -> ActorMessage? {
         var arena = Self.makeArena()
         guard let message = try? ValueCodec.decode(content, in: &arena), message.has(.list), message.count > 1,
@@ -33,12 +33,12 @@ extension ActorMessage {
         self.content = content
     }
 
-    /// Room for a message, whose parts may repeat it, and for its notice.
+    /// Returns an arena large enough for a message, whose parts may repeat it, and for its notice.
     private static func makeArena() -> Arena { Arena(limitBytes: 64 * ActorLimits.valueBytes, firstBytes: 4_096) }
 
     private static func encoding(of value: Value?) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 64)
-        // What was decoded can be encoded, and the arena has room for it.
+        // Encoding cannot fail, because the value was just decoded and the arena has enough capacity.
         guard let value, (try? ValueCodec.encodeNamingFunctions(value, into: &buffer)) != nil else { return [] }
         return buffer.bytes.array
     }

@@ -1,38 +1,42 @@
 package import FluentSyntax
 
-/// What `!` and `?` send, ready for its way.
+/// An encoded message from `!` or `?`, with its destination.
 package struct ActorMessage: Hashable, Sendable {
     package let target: ActorTarget
 
-    /// The encoded list of a name and arguments, or another value; for a client it is the answer.
+    /// The encoded list of a name and arguments, or any other value.
+    ///
+    /// For a client, it is the reply.
     package let content: [UInt8]
 
-    /// Whether it answers the question of an actor.
+    /// Whether the message is a reply to an actor's request.
     private var isAnswer = false
 
-    /// Whether it goes unasked to an actor of another program than this one.
+    /// Returns whether the message is addressed to an actor of another program and is not a reply.
     package func leaves(_ program: String) -> Bool {
         if case .actor(let address) = self.target { !self.isAnswer && address.program != program } else { false }
     }
 
-    /// Who gets the answer to a question.
+    /// The recipient of the reply to a request.
     package enum Asker {
         case client(ActorQuestion)
 
-        /// The answer comes as the message `(answer QUESTION VALUE)`; with `question` inside a ``NumberedReply``.
+        /// An actor, which receives the reply as `(answer REQUEST VALUE)`.
+        ///
+        /// If `question` is set, that is wrapped in a ``NumberedReply``.
         case actor(ActorAddress, question: Int64? = nil)
     }
 
-    /// What `(! target message)` sends.
+    /// Creates the message that `(! target message)` sends.
     ///
     /// - Parameters:
-    ///   - message: A symbol or keyword alone is a message without arguments.
-    ///   - target: An actor, or where an answer goes.
-    ///   - program: That of the sender.
-    ///   - builtin: Who sends, for messages.
-    ///   - range: Its call.
-    ///   - arena: For what has to be made.
-    /// - Throws: The target is neither, or the message can't be sent.
+    ///   - message: The message. A bare symbol or keyword is a message without arguments.
+    ///   - target: An actor or a reply address.
+    ///   - program: The sender's program.
+    ///   - builtin: The sending function, for error messages.
+    ///   - range: The source range of the call.
+    ///   - arena: The arena for temporary values.
+    /// - Throws: An error if the target is neither an actor nor a reply address, or if the message cannot be sent.
     package init(
         _ message: Value,
         to target: Value,
@@ -52,7 +56,7 @@ package struct ActorMessage: Hashable, Sendable {
         self.content = try Self.encoding(of: content, for: reference.target, from: program, by: builtin, at: range)
     }
 
-    /// What `(? target message)` sends: the message, and where its answer goes as the last argument.
+    /// Creates the message that `(? target message)` sends, which has the reply address as its last argument.
     package init(
         asking target: Value,
         _ message: Value,
@@ -86,7 +90,7 @@ package struct ActorMessage: Hashable, Sendable {
         throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }
 
-    // MARK: Contents, which are nil where the arena is full
+    // MARK: Contents, which are nil if the arena is full
 
     @inline(__always)
     static func content(_ message: Value, forActor target: ActorReference.Fields, in arena: inout Arena) -> Value? {
@@ -94,7 +98,7 @@ package struct ActorMessage: Hashable, Sendable {
         return message.has(.symbol) || message.has(.keyword) ? arena.list(message) : message
     }
 
-    /// What an actor gets that has asked.
+    /// Returns the message that delivers a reply to the requesting actor.
     static func reply(
         _ name: StaticString,
         _ value: Value,
@@ -105,7 +109,9 @@ package struct ActorMessage: Hashable, Sendable {
         return asker.question.has(.integer) ? arena.list(NumberedReply.name, asker.question, reply) : reply
     }
 
-    /// `asker` makes the place where the answer to a request goes.
+    /// Returns the content of a request.
+    ///
+    /// `asker` creates its reply address.
     static func content(
         asking message: Value,
         in arena: inout Arena,

@@ -1,26 +1,28 @@
 internal import FluentSyntax
 
-/// An actor, or where an answer goes, as programs have it: a plain map that can be stored, compared, printed and sent.
+/// An actor or a reply address as programs see it: a plain map that can be stored, compared, printed and sent.
 ///
-/// | map                                               | is                                                |
-/// | ------------------------------------------------- | ------------------------------------------------- |
-/// | `{:actor "counter" :program "shop.fl"}`           | the one actor of a type                           |
-/// | `{:actor "cart" :program "shop.fl" :key "u1"}`    | one of many                                       |
-/// | `{:reply 7 :client 3}`                            | where the answer to a client's question goes      |
-/// | `{:actor … :program … :key … :reply (get)}`       | the same for a question of an actor: what it asked |
-/// | `{:actor … :reply (get) :question 7}`             | the same where the actor may wait for the answer  |
+/// | map                                               | meaning                                                 |
+/// | ------------------------------------------------- | ------------------------------------------------------- |
+/// | `{:actor "counter" :program "shop.fl"}`           | the only actor of a type                                |
+/// | `{:actor "cart" :program "shop.fl" :key "u1"}`    | one of many actors of a type                            |
+/// | `{:reply 7 :client 3}`                            | the reply address of a client's request                 |
+/// | `{:actor … :program … :key … :reply (get)}`       | the reply address of an actor, with its request         |
+/// | `{:actor … :reply (get) :question 7}`             | the same, for an actor that can wait for the reply      |
 struct ActorReference {
     let target: ActorTarget
 
     let fields: Fields
 
-    /// The entries of such a map, found in one pass; nil where it lacks one, or is no map.
+    /// The entries of a reference map, extracted in one pass.
+    ///
+    /// An entry is nil if it is missing or the value is not a map.
     struct Fields {
         private(set) var type = Value.nil
         private(set) var program = Value.nil
         private(set) var key: Value?
 
-        /// What the actor asked that gets this answer, or the number of a client's question.
+        /// The request of the actor that receives the reply, or the number of a client's request.
         private(set) var reply = Value.nil
         private(set) var question = Value.nil
         private(set) var client = Value.nil
@@ -42,7 +44,7 @@ struct ActorReference {
         }
     }
 
-    /// - Returns: Nil where the value is neither.
+    /// Creates a reference, or returns nil if the value is neither an actor nor a reply address.
     init?(_ value: Value) {
         let fields = Fields(value)
         self.fields = fields
@@ -62,12 +64,12 @@ struct ActorReference {
         }
     }
 
-    /// Whether it is where the answer to an actor goes.
+    /// Whether this is the reply address of an actor.
     var isOfAsker: Bool { self.fields.type.isText && !self.fields.reply.has(.nil) }
 
-    /// The map for an actor; with `request` that for the place of an answer.
+    /// Returns the map for an actor, or for its reply address if `request` is given.
     ///
-    /// - Returns: Nil where the arena is full.
+    /// Returns nil if the arena is full.
     @inline(__always)
     static func value(
         _ type: Value,
@@ -95,7 +97,7 @@ struct ActorReference {
 }
 
 extension ActorAddress {
-    /// As programs have it; nil where the arena is full.
+    /// Returns the address as a program value, or nil if the arena is full.
     package func value(in arena: inout Arena) -> Value? { self.value(askingFor: nil, question: nil, in: &arena) }
 
     func value(askingFor request: Value?, question: Int64?, in arena: inout Arena) -> Value? {
@@ -109,7 +111,7 @@ extension ActorAddress {
 }
 
 extension ActorQuestion {
-    /// Nil where the value is something else.
+    /// Parses a client's reply address, or returns nil if the value is something else.
     package init?(_ value: Value) { self.init(ActorReference.Fields(value)) }
 
     @inline(__always)
@@ -121,7 +123,7 @@ extension ActorQuestion {
         self.init(client: fields.client.integer, number: fields.reply.integer)
     }
 
-    /// As programs have it; nil where the arena is full.
+    /// Returns the reply address as a program value, or nil if the arena is full.
     package func value(in arena: inout Arena) -> Value? {
         guard let pairs = arena.makeElements(4) else { return nil }
         pairs[0] = Value(.keyword, lasting: "reply")
@@ -133,7 +135,7 @@ extension ActorQuestion {
 }
 
 extension Value {
-    /// Of a text.
+    /// Returns whether this value, which must be a string, symbol or keyword, equals `name`.
     @inline(__always)
     func isCalled(_ name: StaticString) -> Bool { Bytes.areEqual(self.text, Value(.keyword, lasting: name).text) }
 }

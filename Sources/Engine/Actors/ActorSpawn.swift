@@ -1,26 +1,26 @@
 package import FluentSyntax
 
-/// An actor that is to be there.
+/// A request to create an actor.
 package struct ActorSpawn: Hashable, Sendable {
     package let address: ActorAddress
 
-    /// The number, address or label of the node where it begins; nil: any.
+    /// The number, address or label of the node on which the actor starts, or nil for any node.
     package let node: String?
     package let isDurable: Bool
 
-    /// Its encoded state; nil: what its type begins with.
+    /// The encoded initial state, or nil for the type's default.
     package let state: [UInt8]?
 
-    /// What `(spawn-actor TYPE KEY OPTIONS)` asks for.
+    /// Parses a call of `(spawn-actor TYPE KEY OPTIONS)`.
     ///
     /// - Parameters:
-    ///   - arguments: Those of the call.
+    ///   - arguments: The arguments of the call.
     ///   - program: The name of the program.
-    ///   - types: Its actors.
-    ///   - newKey: Gives a text that no other actor has, where a type may have any number of them.
-    ///   - nodes: Those of the cluster; nil in a process that is alone.
-    ///   - range: The call.
-    /// - Throws: There is no such type, or its actors aren't made like that.
+    ///   - types: The actor types of the program.
+    ///   - newKey: A function that returns a unique key, for types that may have any number of actors.
+    ///   - nodes: The nodes of the cluster, or nil in a standalone process.
+    ///   - range: The source range of the call.
+    /// - Throws: An error if the type does not exist or the arguments are invalid for it.
     package init(
         _ arguments: UnsafeBufferPointer<Value>,
         in program: String,
@@ -67,7 +67,7 @@ package struct ActorSpawn: Hashable, Sendable {
 }
 
 extension ActorAddress {
-    /// What `(actor TYPE KEY)` names.
+    /// Creates the address that `(actor TYPE KEY)` denotes.
     package init(
         _ arguments: UnsafeBufferPointer<Value>,
         in program: String,
@@ -140,7 +140,7 @@ extension ActorAddress {
 }
 
 extension Value {
-    /// A node as programs name it: a text, its number, or what `(cluster:nodes)` tells of it.
+    /// Returns the name of the node that this value denotes: a string, a node number or an entry of `(cluster:nodes)`.
     package func nodeName(for builtin: Builtin, at range: SourceRange) throws(EvaluationError) -> String {
         if self.isText { return self.text.string }
         if self.has(.integer) { return "\(self.integer)" }

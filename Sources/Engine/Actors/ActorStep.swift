@@ -1,32 +1,34 @@
-/// What one message did to one actor, and what it asks of the world.
+/// The result of one actor handling one message, with the effects that it requests.
 ///
-/// Nothing of it has happened yet: whoever runs actors commits all of it at once, or none.
+/// None of the effects has happened yet. The actor runtime commits them atomically.
 package struct ActorStep: Hashable, Sendable {
-    /// Whether a clause took the message; otherwise all else is empty.
+    /// Whether a clause matched the message.
+    ///
+    /// If not, all other properties are empty.
     package internal(set) var isTaken = true
 
-    /// The encoded state for the next message; nil: as it was.
+    /// The encoded state for the next message, or nil if it is unchanged.
     package internal(set) var state: [UInt8]?
 
-    /// In the order in which they were sent.
+    /// The outgoing messages in the order in which they were sent.
     package internal(set) var sends: [Send] = []
 
-    /// In the order of the calls.
+    /// The timer changes in the order of the calls.
     package internal(set) var timers: [TimerChange] = []
     package internal(set) var spawned: [ActorSpawn] = []
 
-    /// Whose ends the actor wants to hear of, as `(down ACTOR REASON)`.
+    /// The actors whose termination this actor wants to be notified of, with `(down ACTOR REASON)`.
     package internal(set) var watched: [ActorAddress] = []
     package internal(set) var copies: [Copy] = []
     package internal(set) var lines: [Line] = []
 
-    /// Whether the actor ends once all this is done.
+    /// Whether the actor stops after these effects.
     package internal(set) var stops = false
 
     package struct Send: Hashable, Sendable {
         package let message: ActorMessage
 
-        /// 0: at once.
+        /// The delay before delivery, or 0 to send immediately.
         package let delayMilliseconds: Int64
     }
 
@@ -42,14 +44,14 @@ package struct ActorStep: Hashable, Sendable {
         }
     }
 
-    /// A state to be read on other nodes.
+    /// A copy of a state to be read on other nodes.
     package struct Copy: Hashable, Sendable {
-        /// Numbers, addresses or labels of nodes.
+        /// The numbers, addresses or labels of the nodes.
         package let nodes: [String]
         package let state: [UInt8]
     }
 
-    /// A line for whoever runs the program.
+    /// A line of output for the user who runs the program.
     package struct Line: Hashable, Sendable {
         package enum Kind: Hashable, Sendable {
             case printed
@@ -68,12 +70,14 @@ package struct ActorStep: Hashable, Sendable {
     }
 }
 
-/// What the world is for a step: a step that is run again with the same does the same.
+/// The time and random seed of a step.
+///
+/// Re-running a step with the same values produces the same result.
 package struct ActorMoment: Hashable, Sendable {
-    /// What `(now)` answers.
+    /// The value that `(now)` returns.
     package let millisecondsSince1970: Int64
 
-    /// For identifiers and the names of new actors: another one for each step.
+    /// The seed for identifiers and the keys of new actors, which differs for each step.
     package let seed: UInt128
 
     package init(millisecondsSince1970: Int64, seed: UInt128) {

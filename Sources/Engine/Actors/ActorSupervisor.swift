@@ -1,18 +1,20 @@
 package import FluentSyntax
 
-/// What a `define-supervisor` says, without its function.
+/// The options of a `define-supervisor`, without its function.
 package struct ActorSupervisor: Hashable, Sendable {
     package let name: String
     package let strategy: SupervisorStrategy
 
-    /// More restarts within so many milliseconds are a failure of its own.
+    /// The maximum number of restarts within `milliseconds`.
+    ///
+    /// Exceeding it is a failure of the supervisor itself.
     package let restartLimit: Int
     package let milliseconds: Int64
 
-    /// Types of actors and supervisors, in their order.
+    /// The names of the supervised actor types and supervisors, in order.
     package let children: [String]
 
-    /// The one above, where this says it.
+    /// The parent supervisor, if this definition names one.
     package let supervisor: String?
 
     package init(
@@ -31,7 +33,7 @@ package struct ActorSupervisor: Hashable, Sendable {
         self.supervisor = supervisor
     }
 
-    /// Nil for the options of an actor.
+    /// Parses the options of a supervisor, or returns nil if they are the options of an actor.
     init?(name: String, values: [String: Constant]) {
         guard let strategy = values["strategy"]?.optionText.flatMap(SupervisorStrategy.init) else { return nil }
         var children: [String] = []
@@ -47,37 +49,37 @@ package struct ActorSupervisor: Hashable, Sendable {
     }
 }
 
-/// What a supervisor wants to come of an actor that has failed.
+/// A supervisor's decision about an actor that has failed.
 package enum FailureVerdict: String, Sendable {
-    /// It gets its first state again.
+    /// The actor is reset to its initial state.
     case restart
-    /// It ends.
+    /// The actor is stopped.
     case stop
-    /// Whoever is above decides.
+    /// The parent supervisor decides.
     case escalate
 }
 
 extension ActorMachine {
-    /// Those of the program, in the order of their definitions.
+    /// The program's supervisors in order of definition.
     package var supervisors: [ActorSupervisor] { self.actors.supervisors }
 
-    /// What `on-failure` gets to know of an error, as `catch` does; to be called before anything else runs.
+    /// Returns the encoded value that `on-failure` receives for an error, which is the same as for `catch`.
     ///
-    /// - Returns: Bytes of ``ValueCodec``.
+    /// Call it before running anything else.
     package mutating func value(of error: EvaluationError) -> [UInt8] {
         self.machine.encoding(of: error)
     }
 
-    /// Asks a supervisor what is to come of an actor.
+    /// Runs a supervisor's function to decide what happens to a failed actor.
     ///
     /// - Parameters:
-    ///   - supervisor: Its place in ``supervisors``.
-    ///   - actor: The one that has failed.
-    ///   - error: What ``value(of:)`` said of the reason.
-    ///   - moment: The world for this.
-    ///   - work: Gets what the function does to exact data.
-    /// - Returns: The verdict, and what else the function did, which is still to be done.
-    /// - Throws: What the function fails with, or that it answers something else.
+    ///   - supervisor: The index in ``supervisors``.
+    ///   - actor: The actor that failed.
+    ///   - error: The error, as encoded by ``value(of:)``.
+    ///   - moment: The time and random seed for the call.
+    ///   - work: The transaction to which the function's store operations are added.
+    /// - Returns: The verdict and the function's other effects, which the caller must still apply.
+    /// - Throws: The error with which the function fails, or an error if it does not return a verdict.
     package mutating func judge(
         _ supervisor: Int,
         _ actor: ActorAddress,
@@ -106,7 +108,7 @@ extension ActorMachine {
 }
 
 extension Machine where Host: ~Copyable {
-    /// What `catch` would get for the error that the last call has failed with.
+    /// Returns the encoded value that `catch` would receive for the error of the last call.
     mutating func encoding(of error: EvaluationError) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 64)
         if case .thrown = error.code, (try? ValueCodec.encode(self.thrown, into: &buffer)) != nil,
@@ -123,7 +125,7 @@ extension Machine where Host: ~Copyable {
         else { return [] }
         (pairs[0], pairs[1]) = (Value(.keyword, lasting: "error"), name)
         (pairs[2], pairs[3]) = (Value(.keyword, lasting: "message"), message)
-        // A map of texts can be encoded.
+        // Encoding a map of strings cannot fail.
         try? ValueCodec.encode(Value(.map, of: pairs), into: &buffer)
         return buffer.bytes.array
     }

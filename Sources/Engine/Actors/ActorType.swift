@@ -1,21 +1,21 @@
 package import FluentSyntax
 internal import JobPlan
 
-/// What a `define-distributed-actor` says of its actors, without their code.
+/// The options of a `define-distributed-actor`, without its code.
 package struct ActorType: Hashable, Sendable {
     package let name: String
     package let placement: ActorPlacement
 
-    /// Whether states and messages outlast the processes that hold them.
+    /// Whether states and messages survive the processes that hold them.
     package let isDurable: Bool
 
-    /// Whether actors of other programs may write to them.
+    /// Whether actors of other programs may send messages to actors of this type.
     package let isExported: Bool
 
-    /// Of the shape of the state, from 1.
+    /// The version of the state's structure, starting at 1.
     package let version: Int64
 
-    /// Who decides what comes of its failures, where the type says it.
+    /// The supervisor that handles this type's failures, if the type names one.
     package var supervisor: String?
 
     static let task = ActorType(
@@ -27,30 +27,40 @@ package struct ActorType: Hashable, Sendable {
     )
 }
 
-/// A `define-distributed-actor` or `define-supervisor`, evaluated; or the functions that messages may name.
+/// An evaluated `define-distributed-actor` or `define-supervisor`, or the set of functions that messages may refer to.
 package struct ActorDefinition: Sendable {
     enum Role {
-        /// `initial` answers the state of a new actor, `receive` takes a state and a message, and `upgrade` makes a state of the
-        /// version before into one of this.
+        /// An actor type.
+        ///
+        /// `initial` returns the state of a new actor, `receive` takes a state and a message, and `upgrade` converts a
+        /// state from the previous version.
         case actor(ActorType, initial: Constant, receive: Constant, upgrade: Constant?)
 
-        /// `onFailure` takes an actor and an error; nil: all are restarted.
+        /// A supervisor.
+        ///
+        /// `onFailure` takes an actor and an error. If it is nil, every failed actor is restarted.
         case supervisor(ActorSupervisor, onFailure: Constant?)
 
-        /// A service, a health check or a consumer; the closure has captured its options.
+        /// A service, a health check or a consumer.
+        ///
+        /// The closure has captured its options.
         case tasks(Builtin, Closure)
 
-        /// They are among the values.
+        /// The functions that messages may refer to, which are stored in `values`.
         case functions
     }
 
-    /// No program can define it.
+    /// The name of the definition that holds the functions.
+    ///
+    /// No program can define this name.
     private static let functionsName = "(functions)"
 
     package let name: String
     let role: Role
 
-    /// What its options were evaluated to: with the program's source, and ``OptionValues``, all that another process needs.
+    /// The evaluated options.
+    ///
+    /// Together with the program's source and ``OptionValues``, they are all that another process needs.
     package let values: [String: Constant]
     package let range: SourceRange
 
@@ -59,14 +69,15 @@ package struct ActorDefinition: Sendable {
         self.range = range
     }
 
-    /// Those that the functions of an actor or supervisor name, and all that these do, whether they are defined or not.
+    /// The globals that the functions of an actor or supervisor refer to, directly or indirectly, whether or not they
+    /// are defined.
     package var globalNames: [String] {
         if case .functions = self.role { return [] }
         let closures = self.values.values.flatMap(\.closures)
         return (closures + closures.flatMap { $0.globals.values.flatMap(\.closures) }).flatMap(\.reachableGlobalNames)
     }
 
-    /// - Throws: The values aren't those that a form has.
+    /// Creates a definition from its evaluated options, and throws if they do not match any kind of definition.
     package init(name: String, values: [String: Constant], range: SourceRange) throws(CompilationError) {
         self.name = name
         self.values = values
@@ -120,16 +131,17 @@ extension Constant {
 }
 
 extension Machine where Host: ~Copyable {
-    /// The definition that a `define-distributed-actor` gave to the host, with the globals that its functions use.
+    /// Returns the definition that a `define-distributed-actor` passed to the host, with the globals that its functions
+    /// use.
     ///
-    /// To be called when the first actor is needed, not before: the functions may be defined below the form.
+    /// Call this only when the first actor is needed, because the functions may be defined after the form.
     ///
     /// - Parameters:
-    ///   - number: What the host was given behind the arguments.
-    ///   - name: The first argument.
-    ///   - range: The form.
-    /// - Returns: What ``CompiledActors`` are made of.
-    /// - Throws: A global that they use holds what can't travel.
+    ///   - number: The handle that the host received after the arguments.
+    ///   - name: The first argument of the form.
+    ///   - range: The source range of the form.
+    /// - Returns: A definition from which ``CompiledActors`` can be built.
+    /// - Throws: An error if the functions use a global whose value cannot be serialised.
     package func actorDefinition(
         held number: Int,
         name: String,

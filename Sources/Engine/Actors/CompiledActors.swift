@@ -1,17 +1,19 @@
 internal import FluentSyntax
 
-/// The actors of a program, compiled.
+/// The compiled actors of a program.
 ///
-/// Isolation: immutable; any thread may make machines of it.
+/// Isolation: immutable, so any thread may create machines from it.
 package final class CompiledActors: Sendable {
-    /// In the order of their definitions; steps name them by their place here.
+    /// The actor types in order of definition.
+    ///
+    /// Steps refer to a type by its index here.
     package let types: [ActorType]
 
-    /// Names of what holds at all times, in the order of the definitions.
+    /// The names of the invariants in order of definition.
     package let invariants: [String]
     let supervisors: [ActorSupervisor]
 
-    /// What each supervisor does about a failure; nil where it restarts all.
+    /// The failure handler of each supervisor, or nil if the supervisor always restarts.
     let judges: [FunctionIndex?]
     let program: CompiledProgram
     let functions: [ActorFunctions]
@@ -19,17 +21,19 @@ package final class CompiledActors: Sendable {
 
     package let tasks: CompiledTasks
 
-    /// The index in ``types`` under which tasks receive replies; nil if the program has no tasks.
+    /// The index in ``types`` under which tasks receive replies, or nil if the program has no tasks.
     package let taskType: Int?
 
-    /// What `param` answers.
+    /// The values that `param` returns.
     let parameters: [String: String]
 
+    /// Compiles the actors of a program.
+    ///
     /// - Parameters:
-    ///   - definitions: Of all actors of the program.
-    ///   - invariants: What is to be looked at; empty where nobody looks.
-    ///   - parameters: Those of its run.
-    /// - Throws: A function is larger than the machine takes.
+    ///   - definitions: The definitions of all the program's actors.
+    ///   - invariants: The invariants to check, or an empty array if none are checked.
+    ///   - parameters: The parameters of the run.
+    /// - Throws: An error if a function exceeds the limits of the machine.
     package init(
         _ definitions: [ActorDefinition],
         invariants: [ActorInvariant] = [],
@@ -68,7 +72,7 @@ package final class CompiledActors: Sendable {
                 judges.append(try onFailure.map { function throws(CompilationError) in try add(function, 2) })
             case .tasks(let builtin, let closure):
                 if tasks.entries.isEmpty {
-                    // Lanes never call these functions, because no actor of this type is ever started.
+                    // Shards never call these functions, because no actor of this type is ever started.
                     let (initial, receive) = (try add(.builtin(.list), 0), try add(.builtin(.list), 2))
                     types.append(.task)
                     functions.append(ActorFunctions(initial: initial, receive: receive, upgrade: nil))
@@ -91,11 +95,11 @@ package final class CompiledActors: Sendable {
         self.program = compiler.finish()
     }
 
-    /// The place of a type in ``types``.
+    /// Returns the index of a type in ``types``.
     package func index(of name: String) -> Int? { self.types.firstIndex { $0.name == name } }
 }
 
-/// The functions of one type.
+/// The compiled functions of one actor type.
 struct ActorFunctions: Sendable {
     let initial: FunctionIndex
     let receive: FunctionIndex

@@ -1,15 +1,19 @@
 package import FluentSyntax
 internal import JobPlan
 
-/// The functions that messages and states may name: all that the program defines, also those that no clause calls.
+/// The functions that messages and states may refer to, which are all that the program defines, even if no clause calls
+/// them.
 extension Machine where Host: ~Copyable {
-    /// Those, with the globals that they use; a function is left out that uses one which is too large, or can't travel.
+    /// Returns the program's functions with the globals that they use.
+    ///
+    /// A function is omitted if it uses a global that is too large or cannot be serialised.
     ///
     /// - Parameters:
-    ///   - program: Has the functions and constants whose `define` is still to be evaluated.
-    ///   - range: The next form: it tells how far the program has come.
-    /// - Returns: One more of what ``CompiledActors`` are made of, and the globals that aren't defined yet and that those
-    ///   functions use which the program passes around.
+    ///   - program: The program, which provides the functions and constants whose `define` has not been evaluated yet.
+    ///   - range: The source range of the next form, which shows how far the program has run.
+    /// - Returns: A definition for ``CompiledActors``, and the names of the globals that are not defined yet but are
+    ///   used by
+    ///   functions that the program passes as values.
     package func namedFunctions(
         of program: Program,
         before range: SourceRange
@@ -57,14 +61,14 @@ extension Machine where Host: ~Copyable {
         guard value.travels(within: &left, depth: 0),
             let constant = try? self.constant(value, at: SourceRange(start: 0, end: 0), depth: 0)
         else { return nil }
-        // Code costs nothing: nodes have the text.
+        // Code is not charged against the limit, because every node has the source.
         if !value.isFunction || value.count > 0 { bytesLeft = left }
         return constant
     }
 }
 
 extension Program {
-    /// The globals whose values its text says.
+    /// The globals that are defined directly as a lambda or a constant.
     fileprivate var literalGlobals: [String: Constant] {
         var values: [String: Constant] = [:]
         for form in self.forms {
@@ -79,7 +83,8 @@ extension Program {
 }
 
 extension Value {
-    /// Whether actors can have it as a constant of about so many bytes at most, which it uses up.
+    /// Returns whether the value can be sent to actors as a constant within about `bytesLeft` bytes, and subtracts its
+    /// size.
     fileprivate func travels(within bytesLeft: inout Int, depth: Int) -> Bool {
         let parts: Elements
         switch self.tag {

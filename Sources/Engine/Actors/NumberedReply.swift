@@ -1,19 +1,19 @@
-/// What answers an actor that may wait for it: the list of a name that no program writes, the number of the question, and the
-/// message that the actor gets where it doesn't wait.
+/// A reply to an actor that may be waiting for it.
 ///
-/// As it is a value, it travels like any message: through mailboxes of the log, timers and other nodes.
+/// It is a list of a reserved name, the request number and the message that the actor receives if it is not waiting.
+/// Because it is an ordinary value, it passes through durable mailboxes, timers and other nodes like any message.
 package struct NumberedReply: Hashable, Sendable {
     package let question: Int64
 
-    /// `(answer QUESTION VALUE)`, or `(failed QUESTION REASON)`.
+    /// The encoded `(answer REQUEST VALUE)` or `(failed REQUEST REASON)`.
     package let message: [UInt8]
 
     static var name: Value { Value(.symbol, lasting: " reply") }
 
-    /// The encoding up to the bytes of the number.
+    /// The part of the encoding that precedes the request number.
     private static var prefix: Bytes { Value(.string, lasting: "\u{9}\u{3}\0\0\0\u{8}\u{6}\0\0\0 reply\u{4}").text }
 
-    /// Nil for any other content.
+    /// Decodes a reply, or returns nil for any other content.
     package init?(_ content: [UInt8]) {
         let parts = content.withBytes { bytes -> (Int64, [UInt8])? in
             let message = Self.message(in: bytes)
@@ -24,9 +24,9 @@ package struct NumberedReply: Hashable, Sendable {
         (self.question, self.message) = parts
     }
 
-    /// The number of the question that a message asks, where an actor may wait for its answer.
+    /// Returns the request number of a message whose sender may wait for the reply, or nil for other messages.
     package static func question(askedBy content: [UInt8]) -> Int64? {
-        // The last entry of the last argument.
+        // The number is the last entry of the last argument.
         let name = Value(.string, lasting: "\u{7}\u{8}\0\0\0question\u{4}").text
         return content.withBytes { bytes in
             let start = bytes.count - name.count - 8
@@ -35,7 +35,7 @@ package struct NumberedReply: Hashable, Sendable {
         }
     }
 
-    /// The message inside a reply; any other content as it is.
+    /// Returns the message inside a numbered reply, or any other content unchanged.
     @inline(__always)
     static func message(in content: Bytes) -> Bytes {
         let end = self.prefix.count &+ 8

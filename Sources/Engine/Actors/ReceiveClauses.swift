@@ -17,7 +17,7 @@ struct ReceiveClauses: Sendable {
 
     private var clauses: [Clause] = []
 
-    /// An explanation lists at most this many clauses.
+    /// The maximum number of clauses that an explanation lists.
     private static let listedLimit = 12
 
     init() {}
@@ -46,7 +46,7 @@ struct ReceiveClauses: Sendable {
         }
     }
 
-    /// Says what is wrong with a message that matched no clause; nil if no clause names a message.
+    /// Returns an explanation of why a message matched no clause, or nil if no clause names a message.
     func explain(_ message: Value) -> String? {
         guard !self.clauses.isEmpty else { return nil }
         let head = message.has(.list) && message.count > 0 ? message.elements[0] : Value.nil
@@ -84,7 +84,7 @@ struct ReceiveClauses: Sendable {
 }
 
 extension ActorMachine {
-    /// Returns the reason for which an actor of a type refuses a message that matched no clause.
+    /// Returns the reason why an actor of a type rejected a message that matched no clause.
     package mutating func explainUnmatched(_ content: [UInt8], of type: Int) -> String {
         self.machine.beginRecord()
         let message = try? self.decode(NumberedReply(content)?.message ?? content, "a message")

@@ -2,13 +2,14 @@ private import Glibc
 import NIOCore
 import NIOPosix
 
-/// Why a connection or a listener can't be had, for people: the libraries below say it with the names of their functions.
+/// Human-readable descriptions of failures to connect or listen, because the underlying libraries report them by
+/// function name.
 package enum ConnectionFailure {
-    /// A part of a sentence: "nobody takes connections there".
+    /// Returns the cause of a failure as a phrase for an error message, such as "connection refused".
     package static func reason(_ error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError:
-            // Of several addresses one answer is as good as another.
+            // If several addresses were tried, any one of the errors will do.
             guard let first = error.connectionErrors.first else { return "its name can't be found" }
             return self.reason(first.error)
         case let error as IOError: return self.text(of: error.errnoCode)

@@ -2,9 +2,9 @@ import ClusterCore
 import NIOCore
 import Platform
 
-/// Waits for the next message of a connection without sleeping, if ``BusyWaitPolicy`` allows it.
+/// A poller that waits for the next message of a connection without sleeping, if ``BusyWaitPolicy`` allows it.
 ///
-/// It reads the socket itself, which spares the message a pass through the selector.
+/// It reads the socket directly, which saves the message a pass through the selector.
 ///
 /// Isolation: the event loop of its channel.
 final class ConnectionPoller {
@@ -12,7 +12,9 @@ final class ConnectionPoller {
     private var descriptor: NIOBSDSocket.Handle?
     private var buffer = ByteBuffer()
 
-    /// The event loop reads whatever exceeds this.
+    /// The maximum number of bytes per read.
+    ///
+    /// The event loop reads the rest.
     private static let readBytesLimit: Int = 2 << 10
 
     /// Polls after the tasks that the event loop has queued, because a response may be among them.
@@ -38,7 +40,7 @@ final class ConnectionPoller {
         channel.pipeline.syncOperations.fireChannelReadComplete()
     }
 
-    /// Asking the channel takes as long as a system call.
+    /// Returns the channel's descriptor, which is cached because querying the channel costs as much as a system call.
     private func descriptor(of channel: any Channel) -> NIOBSDSocket.Handle? {
         self.descriptor =
             self.descriptor

@@ -3,10 +3,10 @@ import Compression
 import CoreTypes
 import NIOCore
 
-/// Cuts the bytes of a connection into frames: four bytes of length and four of the CRC-32, lowest first, and a
-/// `ClusterMessage`.
+/// A decoder that splits the bytes of a connection into frames.
 ///
-/// What TCP and a protobuf message don't notice would be replicated for good.
+/// A frame has a four-byte length and a four-byte CRC-32, both little-endian, followed by a `ClusterMessage`. Without
+/// the checksum, corruption that TCP and protobuf miss would be replicated permanently.
 struct FrameDecoder: ByteToMessageDecoder {
     typealias InboundOut = Weir_Cluster_ClusterMessage
 
@@ -34,10 +34,14 @@ struct FrameDecoder: ByteToMessageDecoder {
 }
 
 enum Frame {
-    /// An append request has entries of 1 MiB and one more, which may be the largest command.
+    /// The maximum size of a frame.
+    ///
+    /// An append request holds 1 MiB of entries plus one more entry, which may be the largest command.
     static let bytesLimit = 64 << 20
 
-    /// Of a command: an entry that no frame can carry would hold up all that come behind it.
+    /// The maximum size of a command.
+    ///
+    /// An entry that fits in no frame would block all entries after it.
     static let commandBytesLimit = 60 << 20
     static let headerBytes = 8
 
@@ -56,15 +60,15 @@ enum Frame {
     }
 }
 
-/// Why a connection between nodes can't go on.
+/// An error that closes a connection between nodes.
 enum TransportError: Error, Hashable, CustomStringConvertible {
     case frameTooLong(bytes: Int)
-    /// Its bytes aren't those that were sent, or somebody speaks another protocol.
+    /// The bytes were corrupted in transit, or the peer uses another protocol.
     case damaged
     case unexpected(String)
-    /// Whoever let this node in is faster than the answer that tells it.
+    /// A member connected to this node before the reply to its join request arrived.
     case early
-    /// Somebody speaks who was removed from the cluster, and may not know it.
+    /// The peer was removed from the cluster and may not know that yet.
     case removed(ReplicaID)
 
     var description: String {

@@ -1,4 +1,4 @@
-/// Where a node listens.
+/// The host and port on which a node listens.
 package struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
     package var host: String
     package var port: Int
@@ -8,7 +8,9 @@ package struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Reads `HOST:PORT`, `[IPv6]:PORT`, or `:PORT` for this machine's loopback; nil for anything else.
+    /// Parses `HOST:PORT`, `[IPv6]:PORT`, or `:PORT` for the loopback address.
+    ///
+    /// Returns nil for anything else.
     package init?(_ text: String) {
         guard let colon = text.lastIndex(of: ":"), let port = Int(text[text.index(after: colon)...]),
             (0...65_535).contains(port)
@@ -26,7 +28,7 @@ package struct NodeAddress: Hashable, Sendable, CustomStringConvertible {
         self.host.contains(":") ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)"
     }
 
-    /// Whether it stands for all addresses of a machine.
+    /// Whether this is a wildcard address, which denotes all addresses of a machine.
     package var isEverywhere: Bool { ["0.0.0.0", "::", "*"].contains(self.host) }
 
     /// Whether only this machine can reach it.

@@ -3,10 +3,12 @@ import CoreTypes
 import NIOCore
 import NIOPosix
 
-/// The connection on which a node sends to another one; the other has its own for the way back.
+/// The outbound connection from this node to a peer.
 ///
-/// It is made when there is something to send, and again after a pause when it breaks. What can't be sent is dropped:
-/// Raft and gossip send again, and calls have deadlines.
+/// The peer opens its own connection for the other direction.
+///
+/// The connection is opened when there is something to send, and reopened after a delay if it fails. Messages that
+/// cannot be sent are dropped, because Raft and gossip retransmit and calls have deadlines.
 ///
 /// Isolation: the event loop of its node.
 final class PeerLink {
@@ -14,21 +16,23 @@ final class PeerLink {
         case idle
         case connecting(waiting: [Weir_Cluster_ClusterMessage])
         case open(any Channel)
-        /// Until then nothing is tried.
+        /// No connection is attempted until the given time.
         case resting(until: Int64)
     }
 
-    /// What happens to a link, for its node.
+    /// A change in the state of a link's connection.
     enum Event: Sendable {
         case connected(any Channel)
-        /// `isRefused`: a machine answers there, and no process listens.
+        /// The connection attempt failed.
+        ///
+        /// `isRefused` means that the machine is reachable but no process is listening.
         case failed(isRefused: Bool)
         case closed
     }
 
     let peer: ReplicaID
 
-    /// Whether it is for what is large.
+    /// Whether the link carries large messages.
     let isBulk: Bool
     var address: NodeAddress
     private(set) var state = State.idle
@@ -36,11 +40,13 @@ final class PeerLink {
     private var pause = PeerLink.pauseMinimum
     private var isDirty = false
 
-    /// Milliseconds from one try to the next, doubled each time.
+    /// The initial delay in milliseconds between connection attempts.
+    ///
+    /// It doubles after each failure.
     private static let pauseMinimum: Int64 = 20
     private static let pauseMaximum: Int64 = 500
 
-    /// Messages that wait for a connection.
+    /// The maximum number of messages that are queued while connecting.
     private static let waitingLimit = 256
 
     init(peer: ReplicaID, address: NodeAddress, isBulk: Bool = false) {
@@ -49,9 +55,9 @@ final class PeerLink {
         self.address = address
     }
 
-    /// Sends, or keeps a few while a connection is being made.
+    /// Sends a message, or queues it while connecting.
     ///
-    /// - Returns: True where a connection must be made now.
+    /// Returns true if the caller must open a connection now.
     func send(_ message: Weir_Cluster_ClusterMessage, now: Int64) -> Bool {
         switch self.state {
         case .open(let channel):
@@ -75,12 +81,12 @@ final class PeerLink {
         }
     }
 
-    /// Whether whatever is sent now is dropped, as nobody took a connection a moment ago.
+    /// Returns whether messages are currently dropped because the connection recently failed.
     func isResting(at now: Int64) -> Bool {
         if case .resting(let end) = self.state { now < end } else { false }
     }
 
-    /// Hands what was written since to the operating system.
+    /// Passes the messages written since the last flush to the operating system.
     func flush() {
         guard self.isDirty, case .open(let channel) = self.state else { return }
         self.isDirty = false

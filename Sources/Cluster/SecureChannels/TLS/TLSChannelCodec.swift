@@ -3,7 +3,7 @@ internal import NIOCore
 /// The event that a channel fires once, after the TLS handshake and before any plaintext.
 struct TLSHandshakeCompleted: Sendable {}
 
-/// Encrypts and decrypts the bytes of a channel.
+/// A channel handler that encrypts and decrypts the bytes of a channel.
 ///
 /// Writes wait until the handshake is complete. After an error the codec fires a ``TLSError`` and closes the channel.
 final class TLSChannelCodec: ChannelDuplexHandler {
@@ -26,13 +26,13 @@ final class TLSChannelCodec: ChannelDuplexHandler {
     private var isInputClosed = false
     private var isOutputClosed = false
 
-    /// Writes that have not been encrypted.
+    /// The writes that have not been encrypted yet.
     ///
-    /// The writer bounds them, as it does on a channel without TLS.
+    /// The writer limits their size, as it does on a channel without TLS.
     private var pending: [(plaintext: ByteBuffer, promise: EventLoopPromise<Void>?)] = []
     private var isFlushRequested = false
 
-    /// Each read reuses this storage, unless a later handler still refers to it.
+    /// The buffer for decrypted data, which each read reuses unless a later handler still refers to it.
     private var decrypted = ByteBuffer()
 
     init(_ connection: TLSConnection, checksServerName: Bool = false) {

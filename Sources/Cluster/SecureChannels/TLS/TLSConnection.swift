@@ -7,7 +7,8 @@ internal import NIOCore
 ///
 /// Isolation: the event loop of its channel.
 @safe final class TLSConnection {
-    /// Receives the peer's certificate in DER, followed by the next one in its chain if there is one.
+    /// A function that verifies the peer's DER-encoded certificate, which is followed by the next one in its chain if
+    /// there is one.
     typealias Verifier = (_ chain: [[UInt8]]) -> Bool
 
     /// The buffers that OpenSSL's callbacks use.
@@ -23,18 +24,21 @@ internal import NIOCore
         }
     }
 
-    /// The most plaintext that one record holds (RFC 8446, section 5.1), and more than any cipher adds to it.
+    /// The maximum plaintext size of a record (RFC 8446, section 5.1), and an upper bound on the overhead of any
+    /// cipher.
     private static let recordBytesLimit = 16 << 10
     private static let recordOverheadBytes = 128
 
-    /// An output buffer that has grown beyond this size is not kept for the next write.
+    /// The capacity above which an output buffer is not kept for the next write.
     private static let keptBytesLimit = 4 << 20
 
     private let pointer: OpaquePointer
     private let transport: Transport
     private let serverName: String?
 
-    /// A context that verifies by callback refuses every certificate if there is no `verifier`.
+    /// Creates a connection.
+    ///
+    /// If the context verifies by callback and there is no `verifier`, every certificate is refused.
     init(_ context: TLSContext, serverName: String? = nil, verifier: Verifier? = nil) throws(TLSError) {
         let transport = Transport(verifier: verifier)
         guard let pointer = unsafe weir_tls_new(context.pointer, Self.callbacks(for: transport), serverName) else {
@@ -99,7 +103,7 @@ internal import NIOCore
     func decrypt(into plaintext: inout ByteBuffer) throws(TLSError) -> Bool {
         // The channel can reuse its receive buffer only if no other reference to it remains.
         defer { self.transport.input = ByteBuffer() }
-        // The first record may have begun in an earlier read.
+        // The first record may have started in an earlier read.
         plaintext.clear(minimumCapacity: self.transport.input.readableBytes + Self.recordBytesLimit)
         while true {
             var status = weir_tls_status.failed

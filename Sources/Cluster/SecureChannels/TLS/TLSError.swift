@@ -17,7 +17,7 @@ package struct TLSError: Error, Hashable, CustomStringConvertible {
 
     private static let textBytesLimit = 256
 
-    /// Takes the newest error of OpenSSL on this thread.
+    /// Removes and returns the most recent OpenSSL error on this thread.
     static func take() -> TLSError {
         var text = [CChar](repeating: 0, count: self.textBytesLimit)
         let kind: Kind =

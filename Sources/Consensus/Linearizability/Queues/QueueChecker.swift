@@ -1,20 +1,23 @@
-/// Says what contradicts a history of queues; each queue is judged by itself.
+/// A checker that finds anomalies in a history of queue operations.
 ///
-/// Nothing right is accused. Where dequeues were never answered, something wrong may pass for what they have done.
+/// Each queue is checked separately.
+///
+/// It reports no false positives. If some dequeues never returned, it may miss an anomaly that those dequeues could
+/// explain.
 ///
 /// - Complexity: O(*n* log *n*)
 ///
-/// Source: Henzinger, Sezgin, Vafeiadis, "Aspect-Oriented Linearizability Proofs", 2013: a queue whose answers are complete is
+/// Source: Henzinger, Sezgin, Vafeiadis, "Aspect-Oriented Linearizability Proofs", 2013: a complete queue history is
 /// linearizable if none of a few patterns occurs.
 package struct QueueChecker: Sendable {
-    /// Whether values leave a queue in the order in which they came.
+    /// Whether values must leave a queue in the order in which they entered it.
     package var isOrdered: Bool
 
     package init(isOrdered: Bool = true) {
         self.isOrdered = isOrdered
     }
 
-    /// One anomaly of each kind of the first queue that has any.
+    /// Returns one anomaly of each kind for the first queue that has any.
     package func check(_ history: [QueueOperation]) -> [QueueAnomaly] {
         let queues = Dictionary(grouping: history, by: \.queue).sorted { $0.key < $1.key }
         for (_, operations) in queues {
@@ -25,18 +28,18 @@ package struct QueueChecker: Sendable {
     }
 }
 
-/// The values of one queue, and how long they were certainly in it.
+/// The analysis of one queue, based on the periods during which each value was definitely in it.
 private struct QueueAudit {
-    /// A value that was enqueued, and dequeued or not.
+    /// An enqueued value, with its dequeue if there was one.
     private struct Item {
         let enqueue: QueueOperation
         let dequeue: QueueOperation?
 
-        /// When it was certainly there; never, if nobody was told.
+        /// The time from which the value was definitely in the queue, or the maximum if the enqueue never returned.
         var enqueuedAt: Int64 { self.enqueue.returnedAt ?? .max }
     }
 
-    /// A dequeue that shows that whatever was there before a time is gone at its end.
+    /// A dequeue that proves that everything enqueued before `time` was gone when the dequeue returned.
     private struct Witness {
         let time: Int64
         let dequeue: QueueOperation
@@ -44,9 +47,9 @@ private struct QueueAudit {
         var end: Int64 { self.dequeue.returnedAt ?? .max }
     }
 
-    /// A time during which the queue was certainly not empty.
+    /// A period during which the queue was definitely not empty.
     private struct Stay {
-        /// Of the first value that was there.
+        /// The enqueue of the first value in the period.
         let enqueue: QueueOperation
         var end: Int64
 
@@ -57,7 +60,7 @@ private struct QueueAudit {
     private var items: [Item] = []
     private var emptyDequeues: [QueueOperation] = []
 
-    /// When dequeues were asked for that nobody answered: each may have taken a value.
+    /// The invocation times of the dequeues that never returned, each of which may have removed a value.
     private var openDequeues: [Int64] = []
     private var invented: QueueAnomaly?
     private var doubled: QueueAnomaly?
@@ -93,11 +96,11 @@ private struct QueueAudit {
 
     var anomalies: [QueueAnomaly] {
         let found = [self.invented, self.doubled, self.lost, self.isOrdered ? self.overtaken : nil].compactMap(\.self)
-        // What is lost is missed by everybody.
+        // A lost value would also be reported as missed, so report a missed value only if nothing else is wrong.
         return found.isEmpty ? [self.missed].compactMap(\.self) : found
     }
 
-    /// More values are missing by some time than dequeues without an answer can have taken.
+    /// An anomaly if, at some time, more values are missing than the unfinished dequeues could have removed.
     private var lost: QueueAnomaly? {
         var witnesses = self.emptyDequeues.map { Witness(time: $0.invokedAt, dequeue: $0) }
         if self.isOrdered {
@@ -106,7 +109,7 @@ private struct QueueAudit {
             }
         }
         witnesses.sort { $0.time < $1.time }
-        /// By position, the earliest to end of those from there on.
+        /// For each position, the witness that ends first among those from that position on.
         var earliest = witnesses
         for index in earliest.indices.dropLast().reversed() where earliest[index + 1].end < earliest[index].end {
             earliest[index] = earliest[index + 1]
@@ -128,7 +131,7 @@ private struct QueueAudit {
         let dequeued = self.items.compactMap { item in item.dequeue.map { (enqueue: item.enqueue, dequeue: $0) } }
         let acknowledged = self.items.filter { $0.dequeue != nil }.sorted { $0.enqueuedAt < $1.enqueuedAt }
         var next = 0
-        /// Of the values that were there before the present one, the last to be dequeued.
+        /// The value that was dequeued last among those enqueued before the current one.
         var last: (enqueue: QueueOperation, dequeue: QueueOperation)?
         for item in dequeued {
             while next < acknowledged.count, acknowledged[next].enqueuedAt < item.enqueue.invokedAt {
@@ -145,7 +148,7 @@ private struct QueueAudit {
         return nil
     }
 
-    /// A dequeue found nothing while one value or another was always there.
+    /// An anomaly if a dequeue found the queue empty although it held at least one value throughout.
     private var missed: QueueAnomaly? {
         let stays = self.items.map { item in
             Stay(enqueue: item.enqueue, end: item.dequeue?.invokedAt ?? self.openDequeues.first ?? .max)

@@ -1,11 +1,11 @@
-/// What a client asked of a queue, and when it was told what.
+/// A client's operation on a queue, with its result and its invocation and return times.
 ///
-/// Times are of any unit; only their order counts.
+/// Times may have any unit, because only their order matters.
 package struct QueueOperation: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
         /// A value is enqueued at most once.
         case enqueue(Int64)
-        /// Nil: there was none, or no answer came.
+        /// A dequeue with its value, which is nil if the queue was empty or the operation never returned.
         case dequeue(Int64?)
     }
 
@@ -14,7 +14,8 @@ package struct QueueOperation: Hashable, Sendable {
     package var action: Action
     package var invokedAt: Int64
 
-    /// Nil: no answer ever came, and it may have taken effect at any time since, or never.
+    /// The return time, or nil if the operation never returned and may have taken effect at any later time or not at
+    /// all.
     package var returnedAt: Int64?
 
     package init(client: Int, queue: Int, action: Action, invokedAt: Int64, returnedAt: Int64? = nil) {
@@ -26,17 +27,17 @@ package struct QueueOperation: Hashable, Sendable {
     }
 }
 
-/// What no queue would have answered.
+/// A result that no correct queue could have produced.
 package enum QueueAnomaly: Hashable, Sendable {
-    /// A value was dequeued before anybody asked to enqueue it.
+    /// A value was dequeued before any client tried to enqueue it.
     case invented(QueueOperation)
     /// A value was dequeued twice.
     case doubled(QueueOperation, QueueOperation)
-    /// A value was acknowledged and never dequeued, although a dequeue found nothing, or a value that came later.
+    /// An acknowledged value was never dequeued, although a dequeue found the queue empty or returned a later value.
     case lost(QueueOperation, witness: QueueOperation)
-    /// The first was enqueued before the second, and dequeued after it.
+    /// The first value was enqueued before the second but dequeued after it.
     case overtaken(enqueues: [QueueOperation], dequeues: [QueueOperation])
-    /// A dequeue found nothing, although there was something all the time, as what this enqueued at first.
+    /// A dequeue found the queue empty although it held a value throughout, starting with the value of `enqueue`.
     case missed(QueueOperation, enqueue: QueueOperation)
 
     package var term: String {

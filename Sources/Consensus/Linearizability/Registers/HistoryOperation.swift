@@ -1,12 +1,14 @@
-/// What a client asked of one register, and when it was told what.
+/// A client's operation on one register, with its result and its invocation and return times.
 ///
-/// Times are of any unit; only their order counts. Values are numbers, and 0 is "absent".
+/// Times may have any unit, because only their order matters. Values are numbers, and 0 means "absent".
 package struct HistoryOperation: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
-        /// Nil until it is known what was read.
+        /// A read with its result, which is nil while it is unknown.
         case read(UInt32?)
         case write(UInt32)
-        /// `isDone` is nil until it is known.
+        /// A compare-and-set.
+        ///
+        /// `isDone` is nil while the outcome is unknown.
         case compareAndSet(expected: UInt32, new: UInt32, isDone: Bool?)
     }
 
@@ -15,7 +17,8 @@ package struct HistoryOperation: Hashable, Sendable {
     package var action: Action
     package var invokedAt: Int64
 
-    /// Nil: no answer ever came, and it may have taken effect at any time since, or never.
+    /// The return time, or nil if the operation never returned and may have taken effect at any later time or not at
+    /// all.
     package var returnedAt: Int64?
 
     package init(client: Int, key: Int, action: Action, invokedAt: Int64, returnedAt: Int64? = nil) {

@@ -1,14 +1,17 @@
-/// Finds a small part of a register's history that has no order either.
+/// A search for a small part of a register's history that is also not linearizable.
 ///
-/// Whatever is left out, the part proves something about the whole: reads can always go, and writes where nothing that stays
-/// has seen what they wrote. The only exception are compare-and-sets that were refused, which don't say what they saw.
+/// The part is evidence about the whole history, because the only operations removed are reads and writes whose values
+/// no remaining operation saw. The one exception is failed compare-and-sets, which do not report the value that they
+/// saw.
 struct HistoryReduction {
     private let stepLimit: Int
 
-    /// For all searches together; with none left, the part is what it is by then.
+    /// The remaining step budget of all searches.
+    ///
+    /// When it runs out, the part found so far is the result.
     private var stepsLeft: Int
 
-    /// Searches as long as the one that judged the history.
+    /// The total budget, as a multiple of the budget of the search that checked the history.
     private static let searchLimit = 4
 
     init(stepLimit: Int) {
@@ -16,13 +19,13 @@ struct HistoryReduction {
         self.stepsLeft = Self.searchLimit * stepLimit
     }
 
-    /// Of a history that fails.
+    /// Returns the smallest failing part found in a history that is not linearizable.
     mutating func smallestPart(of operations: [HistoryOperation]) -> [HistoryOperation] {
         let part = self.shortestFailingPrefix(operations)
         return self.thinned(self.shortestFailingEnd(part) ?? part)
     }
 
-    /// A part that fails, of what was known at a time; nil where none is found.
+    /// Returns a failing part of the history as it was known at `time`, or nil if none is found.
     mutating func failingPart(of operations: [HistoryOperation], around time: Int64) -> [HistoryOperation]? {
         self.shortestFailingEnd(operations.asOf(time)).map { self.thinned($0) }
     }
@@ -38,7 +41,7 @@ struct HistoryReduction {
         return part.withoutUnseen
     }
 
-    /// Whether it is certain that the operations have no order.
+    /// Returns whether the operations are definitely not linearizable.
     private mutating func fails(_ operations: [HistoryOperation]) -> Bool {
         guard self.stepsLeft > 0 else { return false }
         var search = RegisterSearch(operations)
@@ -47,9 +50,11 @@ struct HistoryReduction {
         return hasOrder == false
     }
 
-    // MARK: Beginning and end
+    // MARK: Prefixes and suffixes
 
-    /// What was returned by the first moment at which the history can't be ordered; what returned later is open then.
+    /// Returns the history as of the first time at which it is not linearizable.
+    ///
+    /// Operations that returned later become unfinished.
     private mutating func shortestFailingPrefix(_ operations: [HistoryOperation]) -> [HistoryOperation] {
         let ends = operations.compactMap(\.returnedAt).sorted()
         var low = 0
@@ -63,7 +68,9 @@ struct HistoryReduction {
         return self.fails(prefix) ? prefix : operations
     }
 
-    /// The history from a late write on, if that fails without what came before; tries twice as much each time.
+    /// Returns a suffix of the history that starts at a late write and fails by itself.
+    ///
+    /// The step back doubles with each attempt.
     private mutating func shortestFailingEnd(_ operations: [HistoryOperation]) -> [HistoryOperation]? {
         let writes = operations.filter { $0.isAnsweredWrite }.sorted { $0.invokedAt > $1.invokedAt }
         var index = 0
@@ -81,9 +88,10 @@ struct HistoryReduction {
         return nil
     }
 
-    // MARK: Parts of it
+    // MARK: Subsets
 
-    /// Without as many of some things as possible, halves of them first, then smaller shares.
+    /// Removes the operations of as many of `things` as possible while the history still fails, trying halves first and
+    /// then smaller chunks.
     private mutating func leavingOut<Thing: Hashable>(
         _ things: [Thing],
         of operations: [HistoryOperation],
@@ -114,7 +122,9 @@ struct HistoryReduction {
 }
 
 extension [HistoryOperation] {
-    /// What was known at a time: operations that began later aren't there, and those that ended later are open.
+    /// Returns the history as known at `time`.
+    ///
+    /// Operations invoked later are dropped, and those that returned later become unfinished.
     fileprivate func asOf(_ time: Int64) -> [HistoryOperation] {
         self.compactMap { operation in
             guard operation.invokedAt <= time else { return nil }
@@ -131,12 +141,13 @@ extension [HistoryOperation] {
         }
     }
 
-    /// Without what had returned before an answered write began, and without what may have seen it.
+    /// Returns the history without the operations that returned before a completed write started, and without those
+    /// that may have seen them.
     ///
-    /// Nothing behind the write can tell. Of the values that are seen later and written only before, the last writes stay,
-    /// so that it can be seen where they come from.
+    /// No operation after the write can observe the difference. For values that are seen later but written only
+    /// earlier, the last write is kept to show where the value came from.
     ///
-    /// - Returns: Nil if a compare-and-set at the time of the write may depend on what was before.
+    /// Returns nil if a compare-and-set concurrent with the write may depend on the earlier operations.
     fileprivate func from(_ write: HistoryOperation) -> [HistoryOperation]? {
         var rest: [HistoryOperation] = []
         var lastWrites: [UInt32: HistoryOperation] = [:]
@@ -165,7 +176,7 @@ extension [HistoryOperation] {
         return (origins + rest).sorted { ($0.invokedAt, $0.client) < ($1.invokedAt, $1.client) }
     }
 
-    /// Whether nothing here has certainly seen a value that one of `others` wrote.
+    /// Returns whether no operation here definitely saw a value that one of `others` wrote.
     fileprivate func isIndependent(of others: [HistoryOperation]) -> Bool {
         let written = Set(others.compactMap(\.written))
         return written.isEmpty || self.allSatisfy { $0.observed.map { !written.contains($0) } ?? true }

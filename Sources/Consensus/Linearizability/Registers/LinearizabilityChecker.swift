@@ -1,18 +1,20 @@
-/// Whether the operations of a history can be put in an order that a single register would show.
+/// The result of checking whether the operations of a history can be ordered as a single register would execute them.
 package enum LinearizabilityVerdict: Hashable, Sendable {
     case linearizable
-    /// The smallest part that was found which can't be ordered either; all of one key.
+    /// The history is not linearizable.
+    ///
+    /// The value is the smallest failing part found, whose operations all have one key.
     case notLinearizable([HistoryOperation])
-    /// The search was given up at its budget.
+    /// The search exhausted its budget.
     case unknown
 }
 
-/// Searches for a linearization, one key at a time, as linearizability is local.
+/// A checker that searches for a linearization, one key at a time because linearizability is a local property.
 ///
-/// Source: Wing, Gong, "Testing and Verifying Concurrent Objects", 1993; Lowe, "Testing for Linearizability", 2017 (the
-/// memory of what was tried); Herlihy, Wing, 1990 (locality).
+/// Source: Wing, Gong, "Testing and Verifying Concurrent Objects", 1993; Lowe, "Testing for Linearizability", 2017
+/// (memoisation); Herlihy, Wing, 1990 (locality).
 package struct LinearizabilityChecker: Sendable {
-    /// Steps of the search of one key.
+    /// The maximum number of search steps per key.
     package var stepLimit: Int
 
     package init(stepLimit: Int = 2_000_000) {
@@ -33,14 +35,15 @@ package struct LinearizabilityChecker: Sendable {
         return isUnknown ? .unknown : .linearizable
     }
 
-    /// Steps after which the search is interrupted for a look at where it is stuck, and how much later it is again.
+    /// The number of steps after which the search first pauses to examine where it is stuck, and the factor by which
+    /// that number grows.
     private static let firstSteps = 100_000
     private static let stepsFactor = 8
 
-    /// Searches the whole history, and between times what is around the moment that it doesn't get past.
+    /// Searches the whole history, and periodically searches only the operations around the point where it is stuck.
     ///
-    /// To fail, the search must go through all orders of all that was before: what contradicts itself is mostly a few
-    /// operations that lie together.
+    /// To fail, the full search must try every order of all earlier operations, whereas a contradiction usually
+    /// involves a few adjacent ones.
     private func judge(_ operations: [HistoryOperation]) -> LinearizabilityVerdict {
         var search = RegisterSearch(operations)
         var steps = min(self.stepLimit, Self.firstSteps + 4 * operations.count)
@@ -62,7 +65,7 @@ package struct LinearizabilityChecker: Sendable {
 }
 
 extension [HistoryOperation] {
-    /// An operation that saw a value before anybody can have written it.
+    /// An operation that saw a value before any client could have written it.
     fileprivate var phantom: HistoryOperation? {
         var writtenAt: [UInt32: Int64] = [:]
         for operation in self {
@@ -75,9 +78,10 @@ extension [HistoryOperation] {
         }
     }
 
-    /// Without writes that were never answered and whose value nobody saw or asked for: they may as well not have happened.
+    /// The history without the unfinished writes whose value no operation saw or expected, which may as well not have
+    /// happened.
     ///
-    /// Unless a compare-and-set was refused, as what refused it can't be told.
+    /// Nothing is removed if a compare-and-set failed, because the value that made it fail is unknown.
     var withoutUnseen: [HistoryOperation] {
         var seen: Set<UInt32> = []
         for operation in self {
@@ -101,7 +105,7 @@ extension [HistoryOperation] {
 extension HistoryOperation {
     var isRead: Bool { if case .read = self.action { true } else { false } }
 
-    /// What it wrote, or may have.
+    /// The value that the operation wrote or may have written.
     var written: UInt32? {
         switch self.action {
         case .read, .compareAndSet(_, _, isDone: false): nil
@@ -109,7 +113,7 @@ extension HistoryOperation {
         }
     }
 
-    /// What it certainly saw.
+    /// The value that the operation definitely saw.
     var observed: UInt32? {
         switch self.action {
         case .read(let value): value
@@ -118,7 +122,7 @@ extension HistoryOperation {
         }
     }
 
-    /// An operation without an answer that changes nothing.
+    /// Whether the operation has no result and changes nothing.
     fileprivate var saysNothing: Bool {
         switch self.action {
         case .read(let value): value == nil || self.returnedAt == nil
@@ -127,7 +131,7 @@ extension HistoryOperation {
         }
     }
 
-    /// The values it saw or wrote, but for "absent".
+    /// The values that the operation saw or wrote, excluding "absent".
     var values: [UInt32] {
         switch self.action {
         case .read(let value): [value ?? 0].filter { $0 != 0 }
@@ -138,7 +142,7 @@ extension HistoryOperation {
 }
 
 extension HistoryOperation.Action {
-    /// Whatever the register's value is, it is the same behind the operation.
+    /// Whether the operation leaves the register unchanged, whatever its value.
     var changesNothing: Bool {
         switch self {
         case .read: true
@@ -147,7 +151,7 @@ extension HistoryOperation.Action {
         }
     }
 
-    /// The register's value behind the operation; nil if it can't have come to its result there.
+    /// Returns the register's value after the operation, or nil if the operation's result is impossible with `value`.
     func applied(to value: UInt32) -> UInt32? {
         switch self {
         case .read(let seen): return seen == nil || seen == value ? value : nil

@@ -1,14 +1,14 @@
 import CoreTypes
 
-/// Tries the operations of one register in every order that respects their times, depth first.
+/// A depth-first search over every order of one register's operations that respects their times.
 ///
-/// An operation without an answer needn't have happened. It is tried only when no answered one fits, where it changes
-/// the value, and where the next one looks at what it wrote; and what has failed with some of them used up fails with more.
-/// Without that, every subset of them would be tried.
+/// An unfinished operation need not have happened. It is tried only if no completed operation fits, it changes the
+/// value, and the next operation reads what it wrote. A configuration that failed with some unfinished operations used
+/// also fails with more of them used. Without this pruning, every subset of them would be tried.
 struct RegisterSearch {
-    /// Random bits for each operation; those of a set of operations, combined, stand for the set.
+    /// A 128-bit hash of a set of operations, which is the XOR of a random value for each operation.
     ///
-    /// That two of the millions of sets of a search have the same 128 bits is less likely than a fault of the memory.
+    /// A collision among the millions of sets in a search is less likely than a memory fault.
     private struct Fingerprint: Hashable {
         var low: UInt64 = 0
         var high: UInt64 = 0
@@ -18,45 +18,53 @@ struct RegisterSearch {
         }
     }
 
-    /// Which answered operations were linearized, and the register's value.
+    /// The set of completed operations that have been linearized, and the register's value.
     private struct Configuration: Hashable {
         var done: Fingerprint
         var value: UInt32
     }
 
-    /// How a configuration was reached: from the same, or with less left, only the same can follow.
+    /// A record of how a configuration was reached.
+    ///
+    /// Reaching it again with the same or fewer operations left cannot lead anywhere new.
     private struct Visit {
         let usage: Int
         let isUnseen: Bool
 
-        /// The one before it, of the same configuration; -1: none.
+        /// The index of the previous visit of the same configuration, or -1 if there is none.
         let former: Int
     }
 
-    /// Operations without an answer that do the same: which comes first makes no difference, so it is the earliest.
+    /// A group of unfinished operations with the same action.
+    ///
+    /// They are interchangeable, so the earliest is used first.
     private struct Kind {
         let action: HistoryOperation.Action
 
-        /// Where they begin, in order.
+        /// The positions of their invocations, in ascending order.
         var positions: [Int] = []
     }
 
-    /// What was linearized last, and what to go back to.
+    /// A linearized operation, with the state to restore when backtracking.
     private struct Choice {
-        /// That of an answered operation's invocation; of one without an answer, the return that it came before.
+        /// The invocation node of a completed operation, or the return node before which an unfinished operation was
+        /// placed.
         let node: Int
 
-        /// Nil: an answered operation.
+        /// The kind of an unfinished operation, or nil for a completed one.
         let kind: Int?
         let value: UInt32
         let isUnseen: Bool
         let usage: Int
 
-        /// It changes nothing wherever it comes: if it can come first and what follows fails, so does everything else.
+        /// Whether the operation changes nothing in any position.
+        ///
+        /// If the search fails with it first, every alternative fails too.
         let isForced: Bool
     }
 
-    /// The invocation or return of an answered operation, in a list from which both are lifted when it is linearized.
+    /// The invocation or return of a completed operation, in a linked list from which both are removed when it is
+    /// linearized.
     private struct Node {
         var operation = -1
         var isReturn = false
@@ -66,10 +74,12 @@ struct RegisterSearch {
 
     private let operations: [HistoryOperation]
 
-    /// By the order of events; the first is the list's head.
+    /// The nodes in order of time.
+    ///
+    /// The first is the head of the list.
     private var nodes = [Node()]
 
-    /// Of each answered operation, its return's node.
+    /// The return node of each completed operation.
     private var returnNodes: [Int]
     private var kinds: [Kind] = []
     private let fingerprints: [Fingerprint]
@@ -77,26 +87,29 @@ struct RegisterSearch {
     private var done = Fingerprint()
     private var value: UInt32 = 0
 
-    /// The value was written by an operation without an answer, and nothing has looked at it since.
+    /// Whether an unfinished operation wrote the current value and no operation has read it since.
     private var isUnseen = false
 
-    /// How many operations of each kind were used up, in all ways that were tried, and which of them is the present.
+    /// The number of used operations of each kind, for every combination tried.
+    ///
+    /// `usage` is the index of the current combination.
     private var usages: [[UInt32]] = []
     private var usage = 0
 
-    /// Answered operations that aren't linearized.
+    /// The number of completed operations that are not linearized yet.
     private var leftCount: Int
     private var visits: [Visit] = []
     private var lastVisits: [Configuration: Int] = [:]
     private var stack: [Choice] = []
 
-    /// Where the search is: an operation that may come next, or the first return that is left.
+    /// The current node: an operation that may come next, or the first remaining return.
     private var node = 0
 
-    /// What may come next: whatever looks at the value, then answered writes, then each kind without an answer.
+    /// The class of operations to try next: first those that read the value, then completed writes, then each kind of
+    /// unfinished operation.
     ///
-    /// A write that comes too early leaves nothing but an operation without an answer for whoever should have looked
-    /// before, and that it was needed elsewhere turns out long after.
+    /// If a write is placed too early, only an unfinished operation can satisfy the reads that should have preceded it,
+    /// and the search finds out only much later that this operation was needed elsewhere.
     private var turn = Turn.looking
 
     private enum Turn {
@@ -107,10 +120,10 @@ struct RegisterSearch {
         var isLooking: Bool { if case .looking = self { true } else { false } }
     }
 
-    /// The latest return that nothing was found to come before.
+    /// The latest return before which no operation could be placed.
     private var lastObstacle = 0
 
-    /// What the search has cost.
+    /// The number of steps that the search has taken.
     private(set) var stepCount = 0
 
     init(_ operations: [HistoryOperation]) {
@@ -120,7 +133,7 @@ struct RegisterSearch {
         self.returnNodes = Array(repeating: 0, count: operations.count)
         self.leftCount = operations.count { $0.returnedAt != nil }
         var kinds: [HistoryOperation.Action: Kind] = [:]
-        // At the end of the list, as the head's predecessor.
+        // Append to the list, whose last node is the head's predecessor.
         for event in Self.events(of: operations) {
             let (position, action) = (self.nodes.count, operations[event.operation].action)
             self.nodes.append(Node(operation: event.operation, isReturn: event.isReturn))
@@ -137,7 +150,9 @@ struct RegisterSearch {
         self.node = self.nodes[0].next
     }
 
-    /// At the same time, invocations come first: operations that touch count as concurrent.
+    /// Returns the events in order of time.
+    ///
+    /// At equal times invocations come first, so operations that touch are treated as concurrent.
     private static func events(of operations: [HistoryOperation]) -> [(time: Int64, isReturn: Bool, operation: Int)] {
         var events: [(time: Int64, isReturn: Bool, operation: Int)] = []
         for (index, operation) in operations.enumerated() {
@@ -151,12 +166,14 @@ struct RegisterSearch {
         }
     }
 
-    /// How far the search got: nothing was found yet to come before this moment.
+    /// The furthest time that the search has reached, before which no operation could be placed so far.
     var obstructedAt: Int64? {
         self.lastObstacle == 0 ? nil : self.operations[self.nodes[self.lastObstacle].operation].returnedAt
     }
 
-    /// Whether there is an order; nil when that isn't known after so many steps in all: called again, it goes on.
+    /// Returns whether a linearization exists, or nil if that is unknown after `stepLimit` steps in total.
+    ///
+    /// A later call resumes the search.
     mutating func run(stepLimit: Int) -> Bool? {
         while self.leftCount > 0 {
             guard self.stepCount < stepLimit else { return nil }
@@ -167,7 +184,7 @@ struct RegisterSearch {
                 self.node = self.nodes[isTaken ? 0 : self.node].next
                 continue
             }
-            // Something that has returned must come before everything that is left.
+            // An operation that has returned must precede all remaining operations.
             switch self.turn {
             case .looking: (self.node, self.turn) = (self.nodes[0].next, .writing)
             case .writing: self.turn = .kind(0)
@@ -201,7 +218,7 @@ struct RegisterSearch {
         return true
     }
 
-    /// `end`: The first return that is left: what begins behind it comes later.
+    /// Tries to linearize an unfinished operation that was invoked before `end`, which is the first remaining return.
     private mutating func takeUnanswered(_ kind: Int, before end: Int) -> Bool {
         let (action, positions) = (self.kinds[kind].action, self.kinds[kind].positions)
         let used = Int(self.usages[self.usage][kind])
@@ -237,7 +254,7 @@ struct RegisterSearch {
         )
     }
 
-    /// Whether nothing that is at least as good was tried; notes it.
+    /// Returns whether no equally good or better state has been tried, and records this one if so.
     private mutating func isNew(_ configuration: Configuration, isUnseen: Bool, _ usage: Int) -> Bool {
         let last = self.lastVisits[configuration] ?? -1
         var index = last
@@ -256,9 +273,11 @@ struct RegisterSearch {
         first == second || zip(self.usages[first], self.usages[second]).allSatisfy { $0 <= $1 }
     }
 
-    // MARK: Going back
+    // MARK: Backtracking
 
-    /// Takes the last choice back that had an alternative, and looks for that one next; false if none had.
+    /// Backtracks to the last choice that has an alternative.
+    ///
+    /// Returns false if there is none.
     private mutating func goBack() -> Bool {
         while let last = self.stack.popLast() {
             self.value = last.value
@@ -296,6 +315,6 @@ struct RegisterSearch {
 }
 
 extension HistoryOperation.Action {
-    /// Whether its result depends on the value before it.
+    /// Whether the operation's result depends on the register's previous value.
     fileprivate var looks: Bool { if case .write = self { false } else { true } }
 }

@@ -1,13 +1,13 @@
-/// Transactions that depend on each other, all on all.
+/// The strongly connected components of a dependency graph, in each of which all transactions depend on each other.
 struct TransactionComponents {
-    /// Each of at least two transactions, in ascending order.
+    /// The components, each with at least two transactions in ascending order.
     fileprivate(set) var members: [[Int32]] = []
 
-    /// By node, the position in ``members``; -1 for those that are in none.
+    /// The index in ``members`` for each node, or -1 for a node that is in no component.
     fileprivate(set) var positions: [Int32]
 }
 
-/// Finds the strongly connected components of a graph of dependencies.
+/// A search for the strongly connected components of a dependency graph.
 ///
 /// - Complexity: O(*n*) for *n* nodes and links.
 ///
@@ -25,16 +25,19 @@ struct ComponentSearch {
     private let graph: DependencyGraph
     private let kinds: DependencyKinds
 
-    /// The earliest node that each one is known to reach, by the order in which they were found; 0: it wasn't found yet.
+    /// The low-link of each node: the earliest node, in order of discovery, that it is known to reach.
+    ///
+    /// 0 means undiscovered.
     private var lows: [UInt32]
     private var foundCount: UInt32 = 0
     private var frames: [Frame] = []
 
-    /// Found nodes whose component isn't complete.
+    /// The discovered nodes whose component is not complete yet.
     private var open: [Int32] = []
     private var components: TransactionComponents
 
-    /// Follows links of these kinds, inside of components that more kinds have, if there are any.
+    /// Returns the components formed by links of the given kinds, searching only within the components of `wider` if it
+    /// is given.
     static func components(
         of graph: DependencyGraph,
         _ kinds: DependencyKinds,
@@ -83,7 +86,7 @@ struct ComponentSearch {
         self.frames.append(Frame(node: Int32(node), order: self.foundCount))
     }
 
-    /// Takes the nodes off that were found since `root`: they are its component.
+    /// Pops the nodes discovered since `root`, which form its component.
     private mutating func close(_ root: Int) {
         var start = self.open.count - 1
         while self.open[start] != Int32(root) { start -= 1 }

@@ -1,27 +1,27 @@
-/// Finds short cycles of transactions that each must come before the next, of the worst kind that there is.
+/// A search for short dependency cycles of the most severe class that a history contains.
 struct CycleSearch {
-    /// A cycle from the transaction that was asked for first, and the kinds of dependencies that it may consist of.
+    /// A cycle that starts at its earliest invoked transaction, and the kinds of dependencies that it may consist of.
     struct Cycle {
         let transactions: [Int]
         let kinds: DependencyKinds
     }
 
-    /// Where a cycle may begin: with a transaction, and a node that it leads to; nil for any.
+    /// The start of a candidate cycle: a transaction and the next node, or nil for any next node.
     private struct Start {
         let transaction: Int
         var next: Int?
     }
 
-    /// A transaction that the present search has reached.
+    /// A transaction that the current search has reached.
     private struct Visit {
         let transaction: Int
-        /// The position of the one before it; -1 for the first.
+        /// The index of the preceding visit, or -1 for the first.
         let former: Int
-        /// Transactions up to this one.
+        /// The number of transactions on the path up to and including this one.
         let length: Int
     }
 
-    /// Links that are followed for the shortest cycle of a kind, before any will do.
+    /// The number of links to follow in search of the shortest cycle of a class before accepting any cycle.
     private static let stepLimit = 20_000_000
 
     private let graph: DependencyGraph
@@ -29,13 +29,13 @@ struct CycleSearch {
     private var components: TransactionComponents
     private var visits: [Visit] = []
 
-    /// By node, the number of the last search that reached it.
+    /// The number of the last search that reached each node.
     private var marks: [Int32]
     private var searchCount: Int32 = 0
     private var stepCount = 0
     private var lengthLimit = 0
 
-    /// Longer cycles were left out.
+    /// Whether the length limit excluded any path.
     private var isCut = false
 
     init(_ graph: DependencyGraph) {
@@ -44,7 +44,8 @@ struct CycleSearch {
         self.marks = self.components.members.isEmpty ? [] : Array(repeating: 0, count: graph.nodeCount)
     }
 
-    /// The worst cycle without real time, and the worst with it where there is no other or it is shorter.
+    /// Returns the most severe cycle without real-time links, and the most severe one with them if it is shorter or the
+    /// only one.
     mutating func cycles() -> [Cycle] {
         let all = self.components
         guard !all.members.isEmpty else { return [] }
@@ -67,7 +68,8 @@ struct CycleSearch {
         return nil
     }
 
-    /// A cycle with a single anti-dependency if one is found, as that is worse than several.
+    /// Returns the shortest cycle, preferring one with a single anti-dependency because that is more severe than
+    /// several.
     private mutating func shortest() -> [Int] {
         let transactions = self.components.members.sorted { ($0.count, $0[0]) < ($1.count, $1[0]) }.flatMap { $0 }
         if self.kinds.contains(.antiDependency) {
@@ -84,7 +86,7 @@ struct CycleSearch {
         return self.cycle(from: Start(transaction: Int(transactions[0]))) ?? []
     }
 
-    /// Tries all for cycles of two transactions, then of three, and so on.
+    /// Searches from all starts for cycles of two transactions, then of three, and so on.
     private mutating func shortest(from starts: [Start]) -> [Int]? {
         self.stepCount = 0
         self.lengthLimit = 1
@@ -101,7 +103,7 @@ struct CycleSearch {
 
     // MARK: One search
 
-    /// The shortest cycle from a start, by breadth-first search.
+    /// Returns the shortest cycle from a start, using breadth-first search.
     private mutating func cycle(from start: Start) -> [Int]? {
         self.searchCount += 1
         self.visits.removeAll(keepingCapacity: true)
@@ -112,7 +114,7 @@ struct CycleSearch {
             index = 1
         }
         let members = self.components.members[Int(self.components.positions[start.transaction])]
-        /// Those before it weren't reached by real time.
+        /// The members before this index have not been reached through a real-time link.
         var border = members.count
         while index < self.visits.count {
             let transaction = self.visits[index].transaction
@@ -134,7 +136,7 @@ struct CycleSearch {
         return nil
     }
 
-    /// Whether a node closes the cycle; if not, the search goes on from there.
+    /// Returns whether a node closes the cycle, and otherwise queues it for the search.
     private mutating func reach(_ node: Int, from index: Int) -> Bool {
         self.stepCount += 1
         let start = self.visits[0].transaction

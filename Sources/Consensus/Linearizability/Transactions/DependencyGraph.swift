@@ -1,4 +1,4 @@
-/// Kinds of dependencies between transactions.
+/// A set of kinds of dependencies between transactions.
 struct DependencyKinds: OptionSet, Hashable, Sendable {
     let rawValue: UInt32
 
@@ -9,14 +9,16 @@ struct DependencyKinds: OptionSet, Hashable, Sendable {
     static let all: Self = [.write, .read, .antiDependency, .realTime]
 }
 
-/// Which transaction comes before which.
+/// A graph of which transactions must precede which.
 ///
-/// Nodes are, in this order: the transactions; the ends of lists, which come between those who saw nothing behind them and
-/// those whose appends no read shows; and moments, one before each transaction is asked for. A moment leads to the next, and
-/// an answered transaction to the first moment behind it: real time takes two links for each transaction, not one for
-/// each pair.
+/// There are three classes of nodes, numbered in this order. The first are the transactions. The second are list ends,
+/// which follow the transactions that read a whole list and precede those whose appends no read shows. The third are
+/// time points, one before each transaction's invocation.
+///
+/// Each time point links to the next, and a completed transaction links to the first time point after it. Real-time
+/// order thus needs two links per transaction instead of one per pair.
 struct DependencyGraph: Sendable {
-    /// A link to a node, for one reason.
+    /// A link to a node, with one kind of dependency.
     struct Link: Hashable, Sendable {
         private let bits: UInt32
 
@@ -31,14 +33,18 @@ struct DependencyGraph: Sendable {
     let transactionCount: Int
     let endCount: Int
 
-    /// The first moment behind the answer of each transaction; none where there is no such transaction.
+    /// The first time point after the completion of each transaction.
+    ///
+    /// It is out of range if no transaction was invoked later.
     private let successors: [Int32]
 
-    /// Where the links of each transaction and end begin, and behind the last where they end.
+    /// The offset of the first link of each transaction and list end, followed by the total number of links.
     private let starts: [Int32]
     private let links: [Link]
 
-    /// `sources`: Where each link begins.
+    /// Creates a graph.
+    ///
+    /// `sources` holds the source node of each link.
     init(successors: [Int32], endCount: Int, sources: [Int32], links: [Link]) {
         self.transactionCount = successors.count
         self.endCount = endCount
@@ -62,18 +68,18 @@ struct DependencyGraph: Sendable {
         node >= self.transactionCount && node < self.transactionCount + self.endCount
     }
 
-    /// The links of a transaction or an end, without real time.
+    /// Returns the links of a transaction or a list end, excluding real-time links.
     func links(of node: Int) -> ArraySlice<Link> { self.links[Int(self.starts[node])..<Int(self.starts[node + 1])] }
 
-    /// The first transaction that was asked for after the answer of this one; nil where there is none.
+    /// Returns the first transaction invoked after this one completed, or nil if there is none.
     func successor(of transaction: Int) -> Int? {
         let successor = Int(self.successors[transaction])
         return successor < self.transactionCount ? successor : nil
     }
 
-    /// The next node that a node leads to; nil behind the last one.
+    /// Returns the next successor of a node, or nil after the last one.
     ///
-    /// `cursor`: What was looked at before; 0 at first.
+    /// `cursor` holds the position of the iteration and starts at 0.
     func next(of node: Int, at cursor: inout Int32, _ kinds: DependencyKinds) -> Int? {
         let firstMoment = self.transactionCount + self.endCount
         if node >= firstMoment {

@@ -1,4 +1,4 @@
-/// Says why one transaction comes before another, in terms of what they read and appended.
+/// An explanation of why one transaction precedes another, in terms of their reads and appends.
 struct DependencyReasons {
     private let history: TransactionHistory
     private let order: VersionOrder
@@ -10,7 +10,7 @@ struct DependencyReasons {
         self.views = TransactionViews(keyCount: history.lists.count)
     }
 
-    /// The steps of a cycle that has only these kinds of dependencies.
+    /// Returns the steps of a cycle that has only the given kinds of dependencies.
     mutating func steps(of cycle: [Int], _ kinds: DependencyKinds) -> [CycleStep] {
         cycle.indices.compactMap { index in
             let next = cycle[(index + 1) % cycle.count]
@@ -20,7 +20,8 @@ struct DependencyReasons {
         }
     }
 
-    /// The first reason of these kinds; a read says more than time, and time more than what wasn't read.
+    /// Returns the most informative reason of the given kinds, preferring a write, then a read, then real time, then an
+    /// anti-dependency.
     private mutating func reason(_ first: Int, before second: Int, _ kinds: DependencyKinds) -> Dependency? {
         self.views.follow(second, self.history, self.order)
         let unread = Dictionary(self.views.unread.map { ($0.key, $0.value) }) { first, _ in first }
@@ -49,7 +50,8 @@ struct DependencyReasons {
         return nil
     }
 
-    /// What a transaction appended at a place of a list, or behind its end where no read shows it.
+    /// Returns the value that a transaction appended at an index of a list, or after its end if no read shows the
+    /// value.
     private func value(_ key: Int, _ place: Int, of transaction: Int, _ unread: [Int: Int64]) -> ListValue? {
         if place == self.order.count(key) { return unread[key].map { ListValue($0, key: key) } }
         guard self.order.writer(key, place) == transaction else { return nil }

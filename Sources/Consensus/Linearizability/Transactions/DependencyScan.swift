@@ -1,10 +1,10 @@
-/// Goes through all transactions and says which of them must come before which, and what contradicts itself already there.
+/// A pass over all transactions that derives their dependencies and finds the anomalies that need no cycle search.
 struct DependencyScan {
     private let history: TransactionHistory
     private let order: VersionOrder
     private var views: TransactionViews
 
-    /// By key, the node of the end of its list; -1 where every append was read.
+    /// The list-end node for each key, or -1 if every append to it was read.
     private var ends: [Int32]
     private var endCount = 0
     private var sources: [Int32] = []
@@ -13,7 +13,7 @@ struct DependencyScan {
     private var internalInconsistency: TransactionAnomaly?
     private var lostAppend: TransactionAnomaly?
 
-    /// One of each kind.
+    /// The anomalies found, at most one of each kind.
     var anomalies: [TransactionAnomaly] {
         [self.intermediateRead, self.internalInconsistency, self.lostAppend].compactMap(\.self)
     }
@@ -43,7 +43,9 @@ struct DependencyScan {
         self.links.append(DependencyGraph.Link(to: node, kind))
     }
 
-    /// Lists end where appends follow that no read shows; those that are lost follow nowhere.
+    /// Creates an end node for each list that has appends that no read shows.
+    ///
+    /// Lost appends are reported instead.
     private mutating func findEnds() {
         for number in self.history.transactions.indices where self.order.hasHappened[number] {
             for index in self.history.operations(of: number) where self.order.places[index] < 0 {
@@ -61,7 +63,7 @@ struct DependencyScan {
         }
     }
 
-    /// Whether somebody read the list after a transaction was answered whose append no read shows.
+    /// Returns whether a client read the list after `writer` completed, given that no read shows the writer's append.
     private func isLost(_ key: Int, _ writer: Int) -> Bool {
         self.history.transactions[writer].successor <= self.order.lastReaders[key]
     }

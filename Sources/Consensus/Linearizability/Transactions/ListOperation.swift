@@ -1,10 +1,10 @@
-/// A step of a transaction over lists.
+/// An operation in a transaction on lists.
 ///
-/// Keys are small numbers: a history has room for each one up to the largest.
+/// Keys must be small numbers, because a history allocates space for every key up to the largest.
 package enum ListOperation: Hashable, Sendable {
     /// A value is appended to a key at most once.
     case append(Int64, key: Int)
-    /// The whole list; nil until it is known.
+    /// A read of the whole list, whose result is nil while it is unknown.
     case read([Int64]?, key: Int)
 
     package var key: Int {

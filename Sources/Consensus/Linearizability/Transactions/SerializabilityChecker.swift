@@ -1,17 +1,20 @@
-/// Says what contradicts strict serializability in a history of transactions: that they happened one after the other, each
-/// between its question and its answer.
+/// A checker that finds violations of strict serializability in a history of transactions.
 ///
-/// Lists that are read say who appended before whom, and so which transaction must come before which. The history is
-/// right if nobody must come before himself: the transactions in such an order explain every answer.
+/// Strict serializability means that the transactions took effect one at a time, each between its invocation and its
+/// completion. The
+/// lists that were read show the order of the appends, and thus which transactions must precede which. The history is
+/// valid if this
+/// relation has no cycle, because an order of the transactions then explains every result.
 ///
-/// - Complexity: O(*n*) for *n* operations and listed values; as much again for each kind of anomaly, and a limited search
-///   that makes the story short.
+/// - Complexity: O(*n*) for *n* operations and list elements, the same again for each kind of anomaly, and a bounded
+///   search
+///   for a short counterexample.
 ///
 /// Source: Adya, Liskov, O'Neil, "Generalized Isolation Level Definitions", 2000; Kingsbury, Alvaro, VLDB 2020.
 package struct SerializabilityChecker: Sendable {
     package init() {}
 
-    /// One anomaly of each kind that was found; none if the history is strictly serializable.
+    /// Returns one anomaly of each kind found, or none if the history is strictly serializable.
     package func check(_ history: TransactionHistory) -> [TransactionAnomaly] {
         let order = VersionOrder(history)
         let scan = DependencyScan(history, order)

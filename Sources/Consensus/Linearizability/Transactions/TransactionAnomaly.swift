@@ -1,29 +1,29 @@
-/// What no strictly serializable store would have answered.
+/// A result that no strictly serializable store could have produced.
 ///
-/// Transactions are numbers of the history.
+/// Transactions are identified by their numbers in the history.
 ///
 /// Source: Adya, "Weak Consistency", 1999 (G0, G1a, G1b, G1c, G-single, G2); Kingsbury, Alvaro, VLDB 2020 (the others).
 package enum TransactionAnomaly: Hashable, Sendable {
-    /// A value was read that nobody appended.
+    /// A value was read that no transaction appended.
     case garbageRead(ListValue, reader: Int)
     /// A value was appended once, and read twice in one list.
     case duplicateAppend(ListValue, reader: Int)
-    /// A value was read whose transaction was refused (G1a).
+    /// A value from an aborted transaction was read (G1a).
     case abortedRead(ListValue, reader: Int, writer: Int)
-    /// A value was appended behind one of a refused transaction.
+    /// A value was appended after a value from an aborted transaction.
     case dirtyUpdate(ListValue, writer: Int, next: ListValue, nextWriter: Int)
     /// A list was read that ends between two appends of one transaction (G1b).
     case intermediateRead(ListValue, reader: Int, writer: Int)
-    /// Two lists were read of which neither is the beginning of the other.
+    /// Two lists were read from one key, and neither is a prefix of the other.
     case incompatibleOrder(key: Int, readers: [Int])
-    /// What a transaction read contradicts what it read or appended before.
+    /// A transaction's read contradicts its own earlier reads or appends.
     case internalInconsistency(key: Int, transaction: Int)
-    /// A value was acknowledged, and is missing from what was read afterwards and from everything else.
+    /// An acknowledged value is missing from a later read and from all other reads.
     case lostAppend(ListValue, writer: Int, reader: Int)
     /// Each transaction comes before the next, and the last before the first.
     case cycle([CycleStep])
 
-    /// The field's name and, where there is one, its symbol.
+    /// The name of the anomaly in the literature, with its symbol if it has one.
     package var term: String {
         switch self {
         case .garbageRead: "garbage read"
@@ -39,21 +39,21 @@ package enum TransactionAnomaly: Hashable, Sendable {
     }
 }
 
-/// A transaction of a cycle, and why it comes before the next one.
+/// A transaction in a cycle, and the reason why it precedes the next one.
 package struct CycleStep: Hashable, Sendable {
     package let transaction: Int
     package let reason: Dependency
 }
 
-/// Why a transaction comes before another one.
+/// The reason why one transaction precedes another.
 package enum Dependency: Hashable, Sendable {
-    /// The other one appended the next value (ww).
+    /// The second transaction appended the next value (ww).
     case write(ListValue, next: Int64)
-    /// The other one read what it appended (wr).
+    /// The second transaction read what the first appended (wr).
     case read(ListValue)
-    /// It read the list without the value, which the other one appended (rw).
+    /// The first transaction read the list without a value that the second appended (rw).
     case antiDependency(ListValue)
-    /// It was answered before the other one was asked for.
+    /// The first transaction completed before the second was invoked.
     case realTime
 }
 
@@ -69,7 +69,9 @@ extension [CycleStep] {
         }
     }
 
-    /// Two transactions that both appended to the same list count once: one of them did it first.
+    /// The number of anti-dependencies.
+    ///
+    /// Two transactions that appended to the same list contribute only one, because one of them appended first.
     private var antiDependencyCount: Int {
         let keys = self.compactMap { step -> Int? in
             if case .antiDependency(let value) = step.reason { value.key } else { nil }

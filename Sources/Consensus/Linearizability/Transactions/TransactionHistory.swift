@@ -1,16 +1,16 @@
-/// What clients asked of a store of lists in transactions, and what they were told.
+/// A record of the transactions that clients ran on a store of lists, and of their results.
 ///
-/// It is recorded as it happened: a transaction that was answered before another one was asked for comes before it. Of all
-/// lists that were read from a key only the longest is kept. Others are beginnings of it, and known by their length.
+/// Events are recorded in real-time order, so a transaction that completed before another was invoked precedes it. Only
+/// the longest list read from each key is kept. The other reads are prefixes of it and are stored as lengths.
 ///
-/// Source: Kingsbury, Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020: values that
-/// are appended once, to lists that are read whole, say in which order the transactions happened.
+/// Source: Kingsbury, Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020: unique
+/// values appended to lists that are read whole reveal the order of the transactions.
 package struct TransactionHistory: Sendable {
     package enum Outcome: Sendable {
-        /// Nobody was told: it may have happened.
+        /// The client received no result, so the transaction may have committed.
         case open
         case committed
-        /// It must not have happened.
+        /// The transaction was aborted and must have had no effect.
         case refused
     }
 
@@ -18,42 +18,44 @@ package struct TransactionHistory: Sendable {
         package let client: Int32
         package fileprivate(set) var outcome = Outcome.open
         package let invokedAt: Int64
-        /// Has a meaning for those that were answered.
+        /// The completion time, which is meaningful only if the transaction is not open.
         package fileprivate(set) var returnedAt = Int64.max
 
-        /// Where its operations begin in those of the history.
+        /// The index of the transaction's first operation in the history.
         fileprivate let firstOperation: Int32
 
-        /// The first transaction that was asked for after the answer.
+        /// The first transaction that was invoked after this one completed.
         fileprivate(set) var successor = Int32.max
     }
 
-    /// An operation as it is kept: a read has the length of its list, or -1 where that isn't the beginning of the longest.
+    /// The stored form of an operation.
+    ///
+    /// A read stores the length of its list, or -1 if that is not a prefix of the longest list.
     enum Operation: Sendable {
         case append(value: Int64, key: Int32)
         case read(count: Int32, key: Int32)
     }
 
-    /// A list that was read and isn't a beginning of the longest, nor the other way round.
+    /// A list that was read and is neither a prefix nor an extension of the longest list.
     struct Contradiction: Sendable {
         let operation: Int
         let list: [Int64]
     }
 
-    /// Transactions, operations and listed values at most, in all.
+    /// The maximum total number of transactions, operations and list elements.
     package static let sizeLimit = 50_000_000
 
-    /// Numbered in the order in which they were asked for.
+    /// The transactions, numbered in order of invocation.
     package private(set) var transactions: [Transaction] = []
     private(set) var operations: [Operation] = []
 
-    /// By each value that was to be appended, the operation.
+    /// The index of the append operation for each value.
     private(set) var appends: [ListValue: Int32] = [:]
 
-    /// By key, the longest list that was read.
+    /// The longest list read from each key.
     private(set) var lists: [[Int64]] = []
 
-    /// By key, the first one.
+    /// The first contradictory read of each key.
     private(set) var contradictions: [Int: Contradiction] = [:]
 
     private let sizeLimit: Int
@@ -65,10 +67,9 @@ package struct TransactionHistory: Sendable {
 
     // MARK: Recording
 
-    /// A client asks for a transaction.
+    /// Records the invocation of a transaction and returns its number.
     ///
-    /// - Returns: The transaction's number.
-    /// - Throws: Where a value was to be appended before, or there is no room; nothing is recorded then.
+    /// Throws, without recording anything, if a value was already appended before or the history is full.
     package mutating func begin(
         _ operations: [ListOperation],
         client: Int,
@@ -101,11 +102,10 @@ package struct TransactionHistory: Sendable {
         return self.transactions.count - 1
     }
 
-    /// A client is told that an open transaction happened.
+    /// Records that an open transaction committed.
     ///
-    /// `operations`: Those that it asked for, with the lists that were read.
-    ///
-    /// - Throws: Where they are others, or there is no room; nothing is recorded then.
+    /// `operations` are the invoked operations, with the lists that were read. Throws, without recording anything, if
+    /// they differ from the invocation or the history is full.
     package mutating func commit(
         _ number: Int,
         _ operations: [ListOperation],
@@ -126,7 +126,7 @@ package struct TransactionHistory: Sendable {
         self.end(number, .committed, at: time)
     }
 
-    /// A client is told that an open transaction did not happen.
+    /// Records that an open transaction was aborted.
     package mutating func refuse(_ number: Int, at time: Int64) {
         self.end(number, .refused, at: time)
     }
@@ -142,7 +142,7 @@ package struct TransactionHistory: Sendable {
         guard self.size + count <= self.sizeLimit else { throw .tooLarge(limit: self.sizeLimit) }
     }
 
-    /// The length of a list; -1 if it contradicts what was read before.
+    /// Records a list that was read, and returns its length, or -1 if it contradicts an earlier read.
     private mutating func note(_ list: [Int64], of key: Int, by operation: Int) -> Int32 {
         let known = self.lists[key]
         if list.count <= known.count {
@@ -159,16 +159,16 @@ package struct TransactionHistory: Sendable {
         return -1
     }
 
-    // MARK: Looking
+    // MARK: Queries
 
-    /// Where the operations of a transaction are.
+    /// Returns the indices of a transaction's operations.
     func operations(of number: Int) -> Range<Int> {
         let next = number + 1
         let end = next < self.transactions.count ? Int(self.transactions[next].firstOperation) : self.operations.count
         return Int(self.transactions[number].firstOperation)..<end
     }
 
-    /// The transaction that an operation belongs to.
+    /// Returns the transaction to which an operation belongs.
     func transaction(of operation: Int) -> Int {
         self.transactions.partition { $0.firstOperation > operation } - 1
     }
@@ -177,7 +177,7 @@ package struct TransactionHistory: Sendable {
         self.transactions[self.transaction(of: operation)].invokedAt
     }
 
-    /// What a transaction asked for, with the lists that it read.
+    /// Returns a transaction's operations, with the lists that it read.
     package func transcript(of number: Int) -> [ListOperation] {
         self.operations(of: number).map { index in
             switch self.operations[index] {
@@ -190,11 +190,11 @@ package struct TransactionHistory: Sendable {
     }
 }
 
-/// Why something can't be recorded in a history.
+/// An error in recording a history.
 package enum TransactionHistoryError: Error, Hashable, Sendable {
-    /// The value doesn't name its append; it was first to be appended at a time.
+    /// The value is not unique, because an append of it was already invoked at `firstAt`.
     case repeatedAppend(ListValue, firstAt: Int64)
-    /// The operation at this position isn't the one that was asked for.
+    /// The operation at this index differs from the one that was invoked.
     case otherOperation(Int)
     case tooLarge(limit: Int)
 }
@@ -210,7 +210,9 @@ extension TransactionHistory.Operation {
 }
 
 extension RandomAccessCollection where Index == Int {
-    /// The first position whose element is behind the border; all that follow are as well.
+    /// Returns the first index whose element satisfies the predicate, by binary search.
+    ///
+    /// All later elements must satisfy it too.
     func partition(_ isBehind: (Element) -> Bool) -> Int {
         var (low, high) = (self.startIndex, self.endIndex)
         while low < high {

@@ -1,4 +1,4 @@
-/// Follows what a transaction sees of each key through its operations.
+/// A tracker of what a transaction sees of each key over the course of its operations.
 struct TransactionViews {
     /// The length of a key's list as the transaction found it.
     struct Finding: Hashable {
@@ -6,38 +6,40 @@ struct TransactionViews {
         let count: Int
     }
 
-    /// What the transaction knows about a key.
+    /// The transaction's knowledge of one key.
     private struct View {
-        /// The call of ``follow(_:_:_:)`` that it is of: a transaction may be followed twice.
+        /// The call of ``follow(_:_:_:)`` to which the view belongs, because a transaction may be followed twice.
         var pass = 0
-        /// The length that it read last; -1: it hasn't read the list.
+        /// The length of the list at the last read, or -1 if the transaction has not read it.
         var count = Int32(-1)
-        /// Its own appends since then.
+        /// The number of the transaction's own appends since the last read.
         var appendCount = Int32(0)
-        /// The place of its last append; -1 where no read shows it.
+        /// The list index of the last append, or -1 if no read shows it.
         var lastPlace = Int32(-1)
         var hasAppended = false
-        /// Whether its appends since the last read follow each other in the list.
+        /// Whether the appends since the last read are consecutive in the list.
         var isRun = true
     }
 
     private var views: [View]
     private var pass = 0
 
-    /// What the followed transaction read of each key, without its own appends.
+    /// The length that the transaction read of each key, excluding its own appends.
     private(set) var findings: [Finding] = []
 
-    /// What it appended that no read shows: the first value of each key.
+    /// The first value that the transaction appended to each key and that no read shows.
     private(set) var unread: [ListValue] = []
 
-    /// A key of which it saw something that contradicts what it had read or appended.
+    /// A key for which the transaction saw something that contradicts its own earlier reads or appends.
     private(set) var inconsistentKey: Int?
 
     init(keyCount: Int) {
         self.views = Array(repeating: View(), count: keyCount)
     }
 
-    /// Keys without an order are left out.
+    /// Replays a transaction and updates the results.
+    ///
+    /// Keys without a valid version order are skipped.
     mutating func follow(_ number: Int, _ history: TransactionHistory, _ order: VersionOrder) {
         self.findings.removeAll(keepingCapacity: true)
         self.unread.removeAll(keepingCapacity: true)

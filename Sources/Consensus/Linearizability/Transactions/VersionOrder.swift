@@ -1,33 +1,34 @@
-/// Who appended what stands in each list, as the longest read of it shows, and what is wrong with the lists alone.
+/// The transaction that appended each element of each list, according to the longest read, and the anomalies that the
+/// lists alone reveal.
 struct VersionOrder: Sendable {
-    /// Nobody known, or somebody who was refused.
+    /// The marker for an unknown or aborted transaction.
     static let nobody: Int32 = -1
 
-    /// By operation, the place of an appended value in its list; -1 where no read shows it.
+    /// The list index of the value that each operation appended, or -1 if no read shows it.
     private(set) var places: [Int32]
 
-    /// By key, where its list begins in ``writers``, and behind the last where that ends.
+    /// The offset of each key's list in ``writers``, followed by the total length.
     private let starts: [Int]
 
     /// The transactions that appended the values of all lists.
     private var writers: [Int32]
 
-    /// Whether the same transaction appended more to the list.
+    /// For each list element, whether the same transaction appended more values to the list afterwards.
     private var isIntermediate: [Bool]
 
-    /// By key: whether nothing can be concluded from its list.
+    /// For each key, whether its list is inconsistent, so that nothing can be concluded from it.
     private(set) var isBroken: [Bool]
 
-    /// By key, the last transaction that read it.
+    /// The last transaction that read each key.
     private(set) var lastReaders: [Int32]
 
-    /// By transaction: whether it certainly happened.
+    /// For each transaction, whether it definitely took effect.
     private(set) var hasHappened: [Bool]
 
-    /// One of each kind.
+    /// The anomalies found, at most one of each kind.
     private(set) var anomalies: [TransactionAnomaly] = []
 
-    /// A place of a list that nothing may be read of.
+    /// A list element that no read should have returned.
     private struct Flaw {
         let key: Int
         let place: Int
@@ -47,17 +48,17 @@ struct VersionOrder: Sendable {
         self.findContradiction(history)
     }
 
-    /// The length of a key's list.
+    /// Returns the length of a key's list.
     func count(_ key: Int) -> Int { self.starts[key + 1] - self.starts[key] }
 
-    /// The transaction that appended the value at a place; nil where there is none that may have.
+    /// Returns the transaction that appended the value at an index, or nil if it is unknown or was aborted.
     func writer(_ key: Int, _ place: Int) -> Int? {
         guard place >= 0, place < self.count(key) else { return nil }
         let writer = self.writers[self.starts[key] + place]
         return writer == Self.nobody ? nil : Int(writer)
     }
 
-    /// Whether a list that ends at this place shows a part of a transaction.
+    /// Returns whether a list that ends at this index shows only part of a transaction's appends.
     func isIntermediate(_ key: Int, _ place: Int) -> Bool { self.isIntermediate[self.starts[key] + place] }
 
     // MARK: Building
@@ -90,7 +91,7 @@ struct VersionOrder: Sendable {
 
     private mutating func findWriters(_ history: TransactionHistory) {
         var refused: (flaw: Flaw, writer: Int)?
-        /// By key, the last place of the transaction that appended to it last.
+        /// For each key, the transaction that appended to it last and the slot of its last append.
         var appended = Array(repeating: (writer: Self.nobody, slot: -1), count: history.lists.count)
         for number in history.transactions.indices {
             let isRefused = history.transactions[number].outcome == .refused
@@ -131,7 +132,7 @@ struct VersionOrder: Sendable {
         self.anomalies.append(.incompatibleOrder(key: key, readers: [other, reader]))
     }
 
-    /// The value at a place, and the first transaction whose read of the list reaches it.
+    /// Returns the value at a flawed index, and the first transaction whose read includes it.
     private static func reading(_ flaw: Flaw?, _ history: TransactionHistory) -> (ListValue, reader: Int)? {
         guard let flaw else { return nil }
         let read = history.operations.firstIndex { operation in

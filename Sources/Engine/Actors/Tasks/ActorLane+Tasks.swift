@@ -1,20 +1,22 @@
 internal import FluentSyntax
 
-/// How far a task has come in one time slice.
+/// The state of a task after one time slice.
 package enum TaskProgress {
-    /// `deeds` is nil if the task has sent and logged nothing since it last waited.
+    /// The task has ended.
+    ///
+    /// The effects are nil if it has sent and logged nothing since it last waited.
     case ended(ClauseDeeds?, TaskResult)
     case waits(ClauseDeeds?, for: ClauseWait, WaitingClause)
-    /// The task needs another time slice, on a thread of the lanes.
+    /// The task needs another time slice on a shard's thread.
     case preempted(WaitingClause)
 }
 
-/// Starts and resumes tasks.
+/// Starting and resuming tasks.
 extension ActorLane {
-    /// The steps of a time slice: a fraction of a millisecond.
+    /// The number of steps in a time slice, which takes a fraction of a millisecond.
     private static var sliceSteps: Int { 1 << 14 }
 
-    /// What the machine does next for a task.
+    /// The next action of the machine for a task.
     private enum Move {
         case resume
         case handle(FunctionIndex, request: Value, handler: Value, automatic: Value)
@@ -42,7 +44,7 @@ extension ActorLane {
         return self.advance(move, in: nil)
     }
 
-    /// `news` is nil after a preemption.
+    /// Resumes a task with the event that it waited for, or with nil after a preemption.
     package mutating func resume(task clause: WaitingClause, with news: ClauseNews?) -> TaskProgress {
         self.exchangeMachine(with: clause)
         self.machine.host.news = news
@@ -78,7 +80,9 @@ extension ActorLane {
         }
     }
 
-    /// Runs the task on the lane's machine; `parked` holds the lane's own machine if the task has brought one.
+    /// Runs the task on the shard's machine.
+    ///
+    /// `parked` holds the shard's own machine if the task has swapped in its own.
     private mutating func advance(_ first: Move?, in parked: WaitingClause?) -> TaskProgress {
         self.machine.workspace.setTimeSlice(steps: Self.sliceSteps)
         var (move, outcome) = (first, TaskResult.Outcome?.none)
@@ -131,7 +135,7 @@ extension ActorLane {
         return progress
     }
 
-    /// Decides what follows when a function has returned `value`, or when an idle stream has news (nil).
+    /// Decides what follows after a function has returned `value`, or after an idle stream has been woken (nil).
     private mutating func next(after value: Value?) throws(EvaluationError) -> (Move?, TaskResult.Outcome?) {
         guard let task = self.machine.host.task else { return (nil, .interrupted) }
         guard task.stream == nil, let value else { return try self.nextInStream() }
@@ -187,7 +191,8 @@ extension TransientHost {
         if case .failed(let error) = outcome {
             self.caller.abandon(on: self.environment, because: error.code.message(evaluating: "the request"))
             (self.news, self.base.work) = (nil, nil)
-            // As in a failed clause, no message is sent; the log lines help to find the fault.
+            // As in a failed clause, no message is sent, but the log lines are kept because they help to find the
+            // fault.
             var step = ActorStep(isTaken: true)
             step.lines = deeds?.step.lines ?? []
             deeds = ClauseDeeds(step: step, rows: [], answers: [])
@@ -197,13 +202,13 @@ extension TransientHost {
 }
 
 extension WaitingClause {
-    /// The time at which the wait ends with a timeout; `Int64.max` if there is none.
+    /// The time at which the wait times out, or `Int64.max` if it has no timeout.
     package var deadline: Int64 { self.machine.host.deadline }
 
-    /// The time at which the whole task is abandoned; `Int64.max` for an event stream.
+    /// The time at which the whole task is abandoned, or `Int64.max` for an event stream.
     package var taskDeadline: Int64 { self.machine.host.task?.deadline ?? .max }
 
-    /// The address at which the task receives replies; nil if it has not needed one.
+    /// The address at which the task receives replies, or nil if it has not needed one.
     package var taskAddress: TransientID? {
         self.machine.host.key.count == 0
             ? nil : TransientID(type: self.machine.host.type, key: self.machine.host.key.array)

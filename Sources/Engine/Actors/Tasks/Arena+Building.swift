@@ -1,6 +1,8 @@
 package import FluentSyntax
 
-/// Values that a host builds for a program; each function throws if the arena is full.
+/// Builders for the values that a host passes to a program.
+///
+/// Each function throws if the arena is full.
 extension Arena {
     private var full: EvaluationError.Code { .memoryLimit(bytes: Int64(self.limitBytes)) }
 
@@ -25,7 +27,7 @@ extension Arena {
         return Value(.list, of: elements)
     }
 
-    /// A map with keywords as keys.
+    /// Returns a map with keywords as keys.
     @inline(__always)
     package mutating func map(_ entries: KeyValuePairs<StaticString, Value>) throws(EvaluationError.Code) -> Value {
         let pairs = try self.elements(2 * entries.count)

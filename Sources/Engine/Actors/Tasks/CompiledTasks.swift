@@ -2,7 +2,7 @@ internal import FluentSyntax
 
 /// The code of a program that runs as tasks: request handlers, operations, health checks and consumers.
 ///
-/// A task is a clause without an actor. It runs in a lane of the transient actors, may wait, and is preempted
+/// A task is a clause without an actor. It runs on a shard of the transient actors, may wait, and can be preempted
 /// (`docs/decisions/0096-handlers-are-tasks-in-the-lanes-of-actors.md`).
 package struct CompiledTasks: Sendable {
     /// The type under which tasks receive the replies of actors; no program can define this name.
@@ -19,6 +19,8 @@ package struct CompiledTasks: Sendable {
 
     private static let defaultTimeoutMilliseconds: Int64 = 30_000
 
+    /// Adds a service, health check or consumer.
+    ///
     /// `closure` has captured the options of the definition.
     mutating func add(
         _ builtin: Builtin,

@@ -5,7 +5,9 @@ package struct EventualCursor: Hashable, Sendable {
     private let handle: EventualHandle
     private var position: UInt64
 
-    /// Starts after the newest change; it may block while the entries of other nodes are copied.
+    /// Creates a cursor after the newest change.
+    ///
+    /// This may block while the entries of other nodes are copied.
     init(_ handle: EventualHandle) throws(EvaluationError.Code) {
         self.handle = handle
         self.position = try handle.store.changes(of: handle.collection, after: nil).position
@@ -23,7 +25,9 @@ package struct EventualCursor: Hashable, Sendable {
         return rows.map { CallOutcome.Change(map: map, key: $0.key, value: $0.value?.encoded, version: 0) }
     }
 
-    /// A process has only one store.
+    /// Compares the collections and positions.
+    ///
+    /// The stores need no comparison, because a process has only one.
     package static func == (left: Self, right: Self) -> Bool {
         (left.handle.collection, left.position) == (right.handle.collection, right.position)
     }

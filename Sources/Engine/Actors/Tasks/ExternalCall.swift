@@ -1,9 +1,13 @@
 package import CoreTypes
 package import FluentSyntax
 
-/// A request that the machine cannot answer itself; the caller waits for its ``CallOutcome``.
+/// A request that the machine cannot evaluate itself.
+///
+/// The caller waits for its ``CallOutcome``.
 package struct ExternalCall: Sendable {
     package enum Request: Sendable {
+        /// A call of a service's operation.
+        ///
         /// `arguments` is an encoded list.
         case remote(service: String, operation: String, arguments: [UInt8])
         case discover(service: String)
@@ -12,9 +16,9 @@ package struct ExternalCall: Sendable {
 
         /// A linearizable read of one entry of a map.
         case entry(DataPlace, timeoutMilliseconds: Int64)
-        /// The keys of a map that start with an encoded prefix, or its pairs of key and value.
+        /// The keys of a map that start with an encoded prefix, optionally with their values.
         case rows(DataReference, prefix: [UInt8], hasValues: Bool)
-        /// The next changes of some strong maps; with no maps at all, only the current version.
+        /// The next changes to the given strongly consistent maps, or only the current version if there are no maps.
         ///
         /// The call also ends, without changes, when one of the cursors is outdated.
         case changes(maps: [String], after: UInt64, eventual: [EventualCursor])
@@ -26,27 +30,27 @@ package struct ExternalCall: Sendable {
 
     package let request: Request
 
-    /// In milliseconds of the monotonic clock; `Int64.max` if only the call's own timeout applies.
+    /// The deadline in monotonic milliseconds, or `Int64.max` if only the call's own timeout applies.
     package let deadline: Int64
     package var trace: TraceContext?
 
-    /// The number of remote calls that have led to the caller.
+    /// The number of nested remote calls that led to the caller.
     package var depth = 0
 
     package var isOfTopLevel = false
 
-    /// Nil unless the caller is a task.
+    /// The origin of the calling task, or nil if the caller is not a task.
     package var origin: (any TaskOrigin)?
 
     package init(_ request: Request, deadline: Int64) { (self.request, self.deadline) = (request, deadline) }
 }
 
-/// The answer to an ``ExternalCall``.
+/// The result of an ``ExternalCall``.
 package enum CallOutcome: Sendable {
     package struct Change: Sendable {
         package let map: String
         package let key: [UInt8]
-        /// Nil if the entry was removed.
+        /// The new value, or nil if the entry was removed.
         package let value: [UInt8]?
         package let version: UInt64
 
@@ -99,7 +103,7 @@ package struct BreakerSettings: Hashable, Sendable {
     }
 }
 
-/// The permission of a circuit breaker to make one call.
+/// A circuit breaker's permission to make one call.
 package struct BreakerPermit: Hashable, Sendable {
     package let number: Int64
     package let deadline: Int64
@@ -107,22 +111,25 @@ package struct BreakerPermit: Hashable, Sendable {
     package init(number: Int64, deadline: Int64) { (self.number, self.deadline) = (number, deadline) }
 }
 
-/// The state that all threads of a program on one node share, and the way to other services.
+/// The state that all threads of a program share on one node, and their access to other services.
 package protocol ServiceEnvironment: AnyObject, Sendable {
     /// Starts a call; `completion` is called once, on any thread, and possibly before this function returns.
     func start(_ call: ExternalCall, _ completion: @escaping @Sendable (CallOutcome) -> Void)
 
     func acquirePermit(of breaker: BreakerSettings) throws(CallFailure) -> BreakerPermit
 
-    /// Records the result of a permitted call; `failure` is nil after a success.
+    /// Records the result of a permitted call.
     ///
-    /// - Returns: False if the permit had expired, in which case the call is a failure.
+    /// `failure` is nil after a success.
+    ///
+    /// - Returns: False if the permit had expired, in which case the call is treated as failed.
     @discardableResult
     func release(_ permit: BreakerPermit, of breaker: BreakerSettings, failure: String?) -> Bool
 
-    /// `closed`, `open` or `half-open`.
+    /// Returns the state of a breaker: `closed`, `open` or `half-open`.
     func state(of breaker: BreakerSettings) -> String
 
-    /// Admits one request for a key, or returns the milliseconds until the next one is admitted.
+    /// Admits one request for a key and returns nil, or returns the milliseconds until the next request can be
+    /// admitted.
     func delay(forKey key: [UInt8], limit: Int64, perMilliseconds: Int64) -> Int64?
 }

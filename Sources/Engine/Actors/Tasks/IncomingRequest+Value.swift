@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Percent-encoding (RFC 3986 §2.1).
+/// A decoder for percent-encoding (RFC 3986 §2.1).
 package enum PercentDecoding {
-    /// Returns nil if a `%` is not followed by two hexadecimal digits.
+    /// Returns the decoded bytes, or nil if a `%` is not followed by two hexadecimal digits.
     package static func decode(_ text: some Sequence<UInt8>, plusIsSpace: Bool) -> [UInt8]? {
         var (decoded, bytes) = ([UInt8](), text.makeIterator())
         while let byte = bytes.next() {
@@ -24,14 +24,14 @@ package enum PercentDecoding {
     }
 }
 
-/// The request as a handler receives it.
+/// Conversion of a request to the value that a handler receives.
 extension IncomingRequest {
-    /// The reason why a request is answered with 400.
+    /// The reason why a request is rejected with status 400.
     package struct Malformed: Error {
         let message: String
     }
 
-    /// The fields of a query or a form.
+    /// The maximum number of fields in a query or a form.
     private static let fieldLimit = 1_000
 
     /// Returns `{:method :path :params :query :headers :body :client}`.
@@ -59,7 +59,9 @@ extension IncomingRequest {
         }
     }
 
-    /// Names are in lower case, and the values of a repeated header are joined (RFC 9110 §5.3).
+    /// Returns the headers as a map with lower-case names.
+    ///
+    /// The values of a repeated header are joined (RFC 9110 §5.3).
     private func headerMap(in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         let pairs = try arena.elements(2 * self.headers.count)
         var count = 0
@@ -87,9 +89,9 @@ extension IncomingRequest {
             ? try Self.fields(self.body, keepsAll: true, in: &arena) : try arena.string(self.body)
     }
 
-    /// Decodes `a=1&b=2`; a stray `%` stays as it is.
+    /// Decodes `a=1&b=2`, leaving a stray `%` unchanged.
     ///
-    /// Several fields with one name become a list if `keepsAll` is set; otherwise the last one wins.
+    /// Several fields with the same name become a list if `keepsAll` is set. Otherwise the last one wins.
     private static func fields(
         _ text: [UInt8],
         keepsAll: Bool,
@@ -122,7 +124,9 @@ extension IncomingRequest {
 }
 
 extension Value {
-    /// For ASCII text that was just copied into an arena.
+    /// Converts ASCII letters to lower case in place.
+    ///
+    /// Use it only on a string that was just copied into an arena.
     func lowercaseInPlace() {
         let bytes = unsafe UnsafeMutablePointer(mutating: self.text.start)
         for index in 0..<self.count where unsafe bytes[index] &- UInt8(ascii: "A") < 26 { unsafe bytes[index] |= 0x20 }

@@ -1,6 +1,6 @@
 internal import FluentSyntax
 
-/// The value of a handler, read as a response.
+/// The return value of a handler, interpreted as a response.
 ///
 /// An explicit response is a map with a symbol among its keys. JSON cannot produce a symbol, so data from a client is
 /// never mistaken for a response.
@@ -12,11 +12,11 @@ struct ResponseValue {
     private(set) var body: Value
     private var headers = Value.nil
 
-    /// The bytes of a response body or of one event.
+    /// The maximum size in bytes of a response body or of one event.
     static let bodyBytesLimit = 64 << 20
     private static var marker: Value { Value(.symbol, lasting: "weir:response") }
 
-    /// The server writes these headers itself, so those of a program are ignored.
+    /// The headers that the server writes itself, and ignores if a program sets them.
     private static let framingHeaders: Set = ["content-length", "transfer-encoding", "connection", "date"]
 
     init(_ value: Value) {
@@ -34,7 +34,7 @@ struct ResponseValue {
         (self.kind, self.status, self.body, self.headers) = (kind, status, body, headers)
     }
 
-    /// The map that a program sees; it fails if the status or a header is invalid.
+    /// Returns the map that a program sees, and throws if the status or a header is invalid.
     func value(in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         _ = try (self.statusCode(isRead: false), self.headerFields())
         let headers = self.headers.has(.nil) ? Value(.map, of: try arena.elements(0)) : self.headers
@@ -58,7 +58,9 @@ struct ResponseValue {
         self.headers = Value(.map, of: try arena.list(pairs).elements)
     }
 
-    /// `isRead` is true for `GET` and `HEAD`, for which nil means that nothing was found.
+    /// Returns the status code.
+    ///
+    /// `isRead` is true for `GET` and `HEAD`, for which a nil body means that nothing was found.
     func statusCode(isRead: Bool) throws(EvaluationError.Code) -> Int {
         if self.status.has(.nil) { return self.body.has(.nil) ? (isRead ? 404 : 204) : 200 }
         guard self.status.has(.integer), (200...599).contains(self.status.integer) else {
@@ -67,6 +69,8 @@ struct ResponseValue {
         return Int(self.status.integer)
     }
 
+    /// Returns the response to send.
+    ///
     /// `scratch` is overwritten.
     func outgoing(isRead: Bool, scratch: inout ByteBuffer) throws(EvaluationError.Code) -> OutgoingResponse {
         let body: OutgoingResponse.Body =
@@ -84,7 +88,7 @@ struct ResponseValue {
         )
     }
 
-    /// A string as it is, and any other value as JSON.
+    /// Returns the bytes of a string unchanged, and any other value as JSON.
     static func bytes(of value: Value, scratch: inout ByteBuffer) throws(EvaluationError.Code) -> [UInt8] {
         scratch.removeAll()
         defer { scratch.removeAll(capacityLimit: 64 << 10) }
@@ -128,7 +132,7 @@ struct ResponseValue {
         return fields
     }
 
-    /// RFC 9110 §5.6.2.
+    /// Returns whether a byte may appear in a header name (RFC 9110 §5.6.2).
     private static func isTokenByte(_ byte: UInt8) -> Bool {
         byte > 0x20 && byte < 0x7F && !"\"(),/:;<=>?@[\\]{}".utf8.contains(byte)
     }

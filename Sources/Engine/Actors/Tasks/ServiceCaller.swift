@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// Evaluates calls to services and circuit breakers for one thread of control: the top level, a clause or a task.
+/// An evaluator of calls to services and circuit breakers for one thread of control: the top level, a clause or a task.
 package struct ServiceCaller {
     package enum Step {
         case value(Value)
@@ -10,12 +10,12 @@ package struct ServiceCaller {
     /// The permits of the enclosing `with-circuit-breaker` forms, outermost first.
     private var permits: [(permit: BreakerPermit, breaker: BreakerSettings)] = []
 
-    /// The error of the last call under a permit, which the breaker reports as the reason of a failure.
+    /// The error of the last call under a permit, which the breaker reports as the reason for a failure.
     private var lastFailure: String?
 
     package init() {}
 
-    /// The earliest deadline of the enclosing breakers; `Int64.max` if there is none.
+    /// The earliest deadline of the enclosing breakers, or `Int64.max` if there is none.
     package var deadline: Int64 { self.permits.reduce(.max) { min($0, $1.permit.deadline) } }
 
     package mutating func perform(
@@ -51,7 +51,7 @@ package struct ServiceCaller {
         }
     }
 
-    /// Returns the value of a call that has been waited for.
+    /// Returns the value of a completed call.
     package mutating func value(
         of outcome: CallOutcome,
         at range: SourceRange,

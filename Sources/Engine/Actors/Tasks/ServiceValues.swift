@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// The builtins that build or read routes, requests, responses and breakers, and depend only on their arguments.
+/// The builtins that build or read routes, requests, responses and breakers, and that depend only on their arguments.
 package enum ServiceValues {
     /// Evaluates a builtin for which ``Builtin/isServiceValue`` is true.
     package static func perform(
@@ -78,7 +78,7 @@ package enum ServiceValues {
         return part
     }
 
-    /// The value of a service's name, which `discover-service` also returns.
+    /// Returns the value that represents a service, which `discover-service` also returns.
     package static func handle(of service: String, in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         try arena.map(["service": try arena.string(service)])
     }

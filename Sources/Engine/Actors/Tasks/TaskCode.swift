@@ -1,8 +1,8 @@
 internal import FluentSyntax
 
-/// Generates the functions that tasks start with, around the functions of a definition.
+/// A generator of the entry functions of tasks, which wrap the functions of a definition.
 struct TaskCode {
-    /// The definition, which is where an error in generated code is reported.
+    /// The source range of the definition, at which errors in generated code are reported.
     let range: SourceRange
 
     // Programs number their variables from 0, so these cannot collide.
@@ -11,7 +11,8 @@ struct TaskCode {
     private static let third = Variable(id: -3, name: "third")
     private static let handler = Variable(id: -4, name: "handler")
 
-    /// `(lambda (request index automatic) …)` calls the middleware, outermost first, and then one handler.
+    /// Generates `(lambda (request index automatic) …)`, which calls the middleware, outermost first, and then one
+    /// handler.
     ///
     /// If `index` is nil, the innermost function returns `automatic` instead.
     func requests(_ handlers: [Expression], through middleware: [Constant]) -> Lambda {
@@ -34,14 +35,16 @@ struct TaskCode {
         return self.lambda([request, index, automatic], body)
     }
 
-    /// `(lambda (index arguments) …)` applies one operation.
+    /// Generates `(lambda (index arguments) …)`, which applies one operation.
     func operations(_ functions: [Constant]) -> Lambda {
         let selected = self.select(Self.first, among: functions.map { self.make(.constant($0)) })
         let body = self.make(.builtin(.apply, arguments: [selected, self.read(Self.second)]))
         return self.lambda([Self.first, Self.second], body)
     }
 
-    /// The handler of `POST /operations/NAME`: the body is the only argument, or a list of several.
+    /// Generates the handler of `POST /operations/NAME`.
+    ///
+    /// The body is the only argument, or a list of several arguments.
     func handler(calling operation: Constant) -> Expression {
         let request = Variable(id: -5, name: "request")
         let function = self.make(.constant(operation))
@@ -56,21 +59,21 @@ struct TaskCode {
         return self.make(.lambda(self.lambda([request], call)))
     }
 
-    /// `(lambda (unused unused) …)` returns whether the check passed.
+    /// Generates `(lambda (unused unused) …)`, which returns whether the check passed.
     func healthCheck(_ function: Constant) -> Lambda {
         let (passed, failed) = (self.make(.constant(.boolean(true))), self.make(.constant(.boolean(false))))
         let body = self.make(.if(condition: self.call(self.make(.constant(function))), then: passed, else: failed))
         return self.lambda([Self.first, Self.second], body)
     }
 
-    /// `(lambda (unused item) …)` discards the result, which need not be a value that can be encoded.
+    /// Generates `(lambda (unused item) …)`, which discards the function's result so that it need not be encodable.
     func consumer(_ function: Constant) -> Lambda {
         let call = self.call(self.make(.constant(function)), self.read(Self.second))
         return self.lambda([Self.first, Self.second], self.make(.sequence([call, self.make(.constant(.nil))])))
     }
 
     private func select(_ index: Variable, among functions: [Expression]) -> Expression {
-        // A binary search, because a list of the functions would be built for every request.
+        // Use a binary search, because a list of the functions would be rebuilt for every request.
         func search(_ places: Range<Int>) -> Expression {
             guard places.count > 1 else { return places.first.map { functions[$0] } ?? self.make(.constant(.nil)) }
             let middle = places.lowerBound + places.count / 2

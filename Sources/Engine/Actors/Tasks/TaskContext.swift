@@ -10,25 +10,27 @@ struct TaskContext {
         let function: Int
         let range: SourceRange
 
-        /// A strong map has the version after which changes are reported, and an eventual map has a cursor.
+        /// The version after which changes to a strongly consistent map are reported.
+        ///
+        /// An eventually consistent map uses `cursor` instead.
         var since = UInt64.max
         var cursor: EventualCursor?
     }
 
     /// The state of an `(events …)` response.
     struct Stream {
-        /// Nil once it has been sent.
+        /// The head of the response, or nil once it has been sent.
         var head: OutgoingResponse?
 
         var watches: [Watch] = []
 
-        /// All changes up to this version have been fetched.
+        /// The version up to which all changes have been fetched.
         var seen = UInt64.max
 
         /// The callbacks that are due, in reverse order.
         var pending: [(watch: Int, change: CallOutcome.Change)] = []
 
-        /// Whether the task waits between two callbacks, and not at an instruction.
+        /// Whether the task is waiting between two callbacks instead of at an instruction.
         var isIdle = false
 
         /// The call that waits for the next changes.
@@ -37,7 +39,8 @@ struct TaskContext {
             return .changes(maps: maps, after: self.seen, eventual: self.watches.compactMap(\.cursor))
         }
 
-        /// Makes the callbacks due for the changes of strong maps up to a version, and for those of eventual maps.
+        /// Queues the callbacks for changes to strongly consistent maps up to a version, and for changes to eventually
+        /// consistent maps.
         mutating func schedule(_ changes: [CallOutcome.Change], through version: UInt64) throws(EvaluationError.Code) {
             self.seen = version
             for change in changes {
@@ -54,7 +57,7 @@ struct TaskContext {
         }
     }
 
-    /// `Int64.max` once the head of an event stream has been sent.
+    /// The deadline of the task, which is `Int64.max` once the head of an event stream has been sent.
     var deadline: Int64
     let isHTTP: Bool
 
@@ -70,7 +73,8 @@ struct TaskContext {
         return result
     }
 
-    /// The call that writes bytes to the event stream, after its head if that is still due.
+    /// Returns the call that writes bytes to the event stream, preceded by the response head if that has not been sent
+    /// yet.
     mutating func write(event bytes: [UInt8]) -> ExternalCall.Request {
         var head = self.stream?.head.take()
         head?.headers += self.headers

@@ -5,7 +5,7 @@ package struct ServiceDefinition: Sendable {
     package struct Listener: Hashable, Sendable {
         package let host: String
         package let port: Int
-        /// The paths of two PEM files; nil for plain HTTP.
+        /// The paths of the certificate and key PEM files, or nil for plain HTTP.
         package let certificate: String?
         package let key: String?
     }
@@ -41,12 +41,12 @@ package struct ServiceDefinition: Sendable {
 
     package let name: String
 
-    /// Nil if the service has only operations and no port.
+    /// The listener, or nil if the service has only operations and no port.
     package let listener: Listener?
     package let routes: [Route]
     package let operations: [Operation]
 
-    /// The health checks that apply; nil for all of the program.
+    /// The names of the health checks that apply, or nil for all of the program's checks.
     package let healthChecks: [String]?
     package let limits: Limits
     package let hasMiddleware: Bool
@@ -54,7 +54,9 @@ package struct ServiceDefinition: Sendable {
     /// Whether a request without a `traceparent` header starts a trace.
     package let startsTraces: Bool
 
-    /// The entry for HTTP requests; the entry for operations is the next one.
+    /// The index of the entry function for HTTP requests.
+    ///
+    /// The entry for operations is the next one.
     package let requestEntry: Int
     package var operationEntry: Int { self.requestEntry + 1 }
 }
@@ -75,7 +77,7 @@ package struct ConsumerDefinition: Sendable {
     package let entry: Int
 }
 
-/// The options of a definition or a middleware, validated.
+/// The validated options of a definition or a middleware.
 struct ServiceOptions {
     private let map: Constant
 

@@ -4,7 +4,9 @@ package import FluentSyntax
 /// A task that is about to start.
 package struct TaskRequest: Sendable {
     package enum Input: Sendable {
-        /// Indirect, because a request is copied through several queues.
+        /// An HTTP request.
+        ///
+        /// The case is indirect because a request is copied through several queues.
         indirect case http(IncomingRequest)
         /// The index of an operation, and the encoded argument of the entry.
         case call(index: Int, argument: [UInt8]?)
@@ -14,13 +16,13 @@ package struct TaskRequest: Sendable {
     let entry: Int
     let input: Input
 
-    /// In milliseconds of the monotonic clock.
+    /// The deadline in monotonic milliseconds.
     package let deadline: Int64
 
-    /// The span of the task; nil if it is not traced.
+    /// The span of the task, or nil if it is not traced.
     package let trace: TraceContext?
 
-    /// The number of remote calls that have led to this task.
+    /// The number of nested remote calls that led to this task.
     package let depth: Int
     package let origin: any TaskOrigin
 
@@ -36,7 +38,7 @@ package struct TaskRequest: Sendable {
         (self.trace, self.depth, self.origin) = (trace, depth, origin)
     }
 
-    /// The bytes that are decoded before the first step.
+    /// The number of bytes that are decoded before the first step.
     package var byteCount: Int {
         switch self.input {
         case .http(let request): request.body.count
@@ -47,15 +49,17 @@ package struct TaskRequest: Sendable {
 
 /// The receiver of a task's result: a connection, a remote call, a health check or a consumer.
 package protocol TaskOrigin: AnyObject, Sendable {
-    /// Called exactly once, on any thread; it must not block.
+    /// Receives the result.
+    ///
+    /// This is called exactly once, on any thread, and must not block.
     func finish(_ result: TaskResult)
 }
 
-/// How a task ended.
+/// The result of a task.
 package struct TaskResult: Sendable {
     package enum Outcome: Sendable {
         case response(OutgoingResponse)
-        /// The encoded value of a task that does not answer an HTTP request.
+        /// The encoded value of a task that does not handle an HTTP request.
         case value([UInt8])
         /// The request was malformed, and no code ran.
         case malformed(String)
@@ -71,7 +75,7 @@ package struct TaskResult: Sendable {
 
     package let outcome: Outcome
 
-    /// The headers that middleware has added to any response, also to that for an error.
+    /// The headers that middleware has added, which apply to any response, including an error response.
     package var headers: [HTTPHeader] = []
 
     /// Whether `log-requests` has seen the request.
@@ -86,13 +90,17 @@ package typealias HTTPHeader = (name: String, value: String)
 package struct IncomingRequest: Sendable {
     package enum Destination: Sendable {
         case handler(Int)
-        /// The server builds the response if the middleware lets the request pass; this is its probable status.
+        /// The server builds the response if the middleware lets the request pass.
+        ///
+        /// `status` is its expected status.
         case automatic(status: Int)
     }
 
     package let method: String
 
-    /// Not decoded, like ``query``.
+    /// The path, which is not percent-decoded.
+    ///
+    /// Neither is ``query``.
     package let path: Substring
     package let query: Substring
     package let headers: [HTTPHeader]
@@ -111,7 +119,7 @@ package struct IncomingRequest: Sendable {
     }
 }
 
-/// The response that the value of a handler stands for.
+/// The HTTP response that a handler's return value represents.
 package struct OutgoingResponse: Sendable {
     package enum Body: Sendable {
         case empty

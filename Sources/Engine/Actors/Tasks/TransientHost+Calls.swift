@@ -2,13 +2,13 @@ internal import FluentSyntax
 
 /// The builtins that make a clause or a task wait for an ``ExternalCall``.
 extension TransientHost {
-    /// The maps that one event stream may watch.
+    /// The maximum number of maps that one event stream may watch.
     private static var watchLimit: Int { 16 }
 
-    /// The time at which a wait ends with a timeout; `Int64.max` if there is none.
+    /// The time at which a wait times out, or `Int64.max` if it has no timeout.
     var deadline: Int64 { min(self.task?.deadline ?? .max, self.caller.deadline) }
 
-    /// Evaluates a builtin of services, or one that the environment evaluates.
+    /// Evaluates a service builtin, or a builtin that the environment implements.
     mutating func performCall(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -20,7 +20,7 @@ extension TransientHost {
             let place = self.transaction.depth > 0 ? "in a transaction" : "in a simulation"
             throw EvaluationError(.host(message: "\(builtin.name) can't be used \(place)"), at: range)
         }
-        // A clause of a brief round may be restarted, and must not have had an effect by then.
+        // A clause that runs in a brief round may be restarted, so it must not have had an effect by then.
         guard !self.world.isBrief || self.task != nil else { throw EvaluationError(.cancelled, at: range) }
         guard builtin.handler == .services else {
             let list = try Self.locate(at: range) { () throws(EvaluationError.Code) in try arena.list(arguments) }
@@ -43,7 +43,8 @@ extension TransientHost {
         }
     }
 
-    /// Reads a strong map outside a transaction, without blocking the thread and without an entry in the log.
+    /// Reads a strongly consistent map outside a transaction, without blocking the thread or adding an entry to the
+    /// log.
     mutating func performRead(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -72,7 +73,9 @@ extension TransientHost {
         }
     }
 
-    /// Starts `watch-map` on an eventually consistent map, whose other reads do not come here.
+    /// Starts `watch-map` on an eventually consistent map.
+    ///
+    /// Other reads of such a map are handled elsewhere.
     private mutating func watch(
         _ map: EventualCollection,
         function: Int,

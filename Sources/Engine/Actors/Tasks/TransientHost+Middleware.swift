@@ -1,6 +1,8 @@
 internal import FluentSyntax
 
-/// The built-in middleware: each function returns a response if it answers the request, and otherwise nil.
+/// The built-in middleware.
+///
+/// Each function returns a response if it handles the request itself, and nil otherwise.
 extension TransientHost {
     mutating func performMiddleware(
         _ builtin: Builtin,
@@ -32,7 +34,7 @@ extension TransientHost {
         in arena: inout Arena
     ) throws(EvaluationError.Code) -> Value {
         var buffer = ByteBuffer(capacity: 64)
-        // Each use in the program's text has its own counters.
+        // Each use in the program's source has its own counters.
         buffer.append(littleEndian: range.start)
         do { try ValueCodec.encodeKey(key, into: &buffer) } catch { throw Builtin.rateLimit.mismatch("a key", key) }
         let (limit, window) = (options.number(.count) ?? 1_000, options.number(.per) ?? 60_000)
@@ -69,7 +71,9 @@ extension TransientHost {
         return try self.refusal(401, "a valid bearer token is required", challenge, in: &arena)
     }
 
-    /// The headers are kept in the task, so that a browser can also read the response to an error.
+    /// Applies the CORS rules.
+    ///
+    /// The headers are stored in the task, so that a browser can also read an error response.
     private mutating func allowOrigin(
         _ headers: Value,
         _ options: ServiceOptions,
