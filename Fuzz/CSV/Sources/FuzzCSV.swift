@@ -25,7 +25,7 @@ public func fuzzCSV(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let whole = records(of: text, dialect, cut: text.count, isMessage: true)
     precondition(
         whole == records(of: text, dialect, cut: cut, isMessage: true),
-        "what is found depends on where blocks are cut"
+        "the records depend on the block boundaries"
     )
     if options & 1 == 0 { checkParts(of: text, dialect, whole) }
     return 0
@@ -53,7 +53,7 @@ private func checkParts(of text: Bytes, _ dialect: CSVDialect, _ whole: [[UInt8]
     let parts =
         records(of: text.slice(0, start), dialect, cut: text.count, isMessage: true)
         + records(of: text.slice(start, text.count), dialect, cut: text.count, isMessage: true, at: start)
-    precondition(parts == whole, "what is found depends on where the file is cut")
+    precondition(parts == whole, "the records depend on where the file is split")
 }
 
 /// Returns every record and error that a reader produces, as bytes.

@@ -15,10 +15,10 @@ public func fuzzCredentials(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CIn
     case 1: readRequest(input)
     case 2:
         guard let token = try? JoinToken(text) else { return 0 }
-        precondition(token.text == text, "a token has one text")
+        precondition(token.text == text, "a token must have exactly one string form")
     case 3:
         guard let tokens = JoinTokens(text: text) else { return 0 }
-        precondition(JoinTokens(text: tokens.text) == tokens, "tokens are read as they were written")
+        precondition(JoinTokens(text: tokens.text) == tokens, "tokens must round-trip")
     case 4: _ = PrivateKey(encoded: input)
     default: precondition(TokenList(input).count <= input.count / 16, "a token has 16 bytes")
     }
@@ -28,21 +28,23 @@ public func fuzzCredentials(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CIn
 private let time: Int64 = 1_798_761_600_000
 
 private let authority: Authority = {
-    guard let authority = try? Authority.make(at: time) else { preconditionFailure("an authority can be made") }
+    guard let authority = try? Authority.make(at: time) else {
+        preconditionFailure("cannot create a certificate authority")
+    }
     return authority
 }()
 
 private func readCertificate(_ input: [UInt8]) {
     if let other = try? AuthorityCertificate(bytes: input) {
-        precondition(other.fingerprint != authority.certificate.fingerprint, "nobody guesses an authority")
+        precondition(other.fingerprint != authority.certificate.fingerprint, "a forged authority was accepted")
     }
     let node = try? authority.certificate.verify(input, at: time)
-    precondition(node == nil, "nobody guesses a signature")
+    precondition(node == nil, "a forged signature was accepted")
 }
 
 private func readRequest(_ input: [UInt8]) {
     guard let request = CertificateRequest(bytes: input) else { return }
-    precondition(request.bytes == input, "a request has one form")
+    precondition(request.bytes == input, "a request must have exactly one encoding")
     let certificate = try? authority.certify(request, as: ReplicaID(node: 1), at: time)
-    precondition(certificate == nil, "nobody guesses a signature")
+    precondition(certificate == nil, "a forged signature was accepted")
 }

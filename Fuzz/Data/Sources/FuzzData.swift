@@ -12,7 +12,7 @@ public func fuzzData(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let pieces = pieces(of: unsafe Array(UnsafeBufferPointer(start: bytes, count: count)))
     for piece in pieces {
         guard let command = DataCommand(piece.content) else { continue }
-        precondition(DataCommand(command.encoded) == command, "a command is written as it was read")
+        precondition(DataCommand(command.encoded) == command, "a command must round-trip")
     }
     beginFromSnapshot(pieces)
     continueFromSnapshot(pieces)
@@ -60,13 +60,16 @@ private func continueFromSnapshot(_ pieces: [Piece]) {
     var second = DataStore()
     let numbers = numbers(in: pieces)
     let parts = snapshot(of: first, numbers)
-    for part in parts { precondition(second.restore(part[...]), "a snapshot is refused") }
-    precondition(snapshot(of: second, numbers) == parts, "a snapshot lacks something")
-    precondition(second.bytes == first.bytes && second.byteCount == first.byteCount, "a snapshot weighs something else")
+    for part in parts { precondition(second.restore(part[...]), "a valid snapshot was rejected") }
+    precondition(snapshot(of: second, numbers) == parts, "the restored snapshot is incomplete")
+    precondition(
+        second.bytes == first.bytes && second.byteCount == first.byteCount,
+        "the restored store has a different size"
+    )
     let next = UInt64(pieces.count) + 1
     let answers = run(pieces, on: &first, from: next)
-    precondition(run(pieces, on: &second, from: next) == answers, "two replicas answer differently")
-    precondition(snapshot(of: second, numbers) == snapshot(of: first, numbers), "two replicas have something else")
+    precondition(run(pieces, on: &second, from: next) == answers, "two replicas returned different replies")
+    precondition(snapshot(of: second, numbers) == snapshot(of: first, numbers), "two replicas have different contents")
 }
 
 /// Applies the operations, starting at log index `start`, and returns the replies.

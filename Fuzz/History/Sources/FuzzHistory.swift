@@ -14,7 +14,7 @@ public func fuzzHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         do {
             try history.take(Array(line), number: index + 1)
         } catch {
-            precondition(error.line == index + 1, "an error names another line")
+            precondition(error.line == index + 1, "the error names the wrong line")
             return 0
         }
     }
@@ -23,7 +23,7 @@ public func fuzzHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     unsafe answer.withUnsafeBufferPointer { buffer in
         guard let start = buffer.baseAddress else { return }
         let text = unsafe Bytes(start: start, count: buffer.count)
-        precondition((try? JSONReader.read(text, in: &arena)) != nil, "an answer isn't JSON")
+        precondition((try? JSONReader.read(text, in: &arena)) != nil, "the result is not valid JSON")
     }
     return 0
 }

@@ -11,7 +11,7 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let whole = cutDocument(record, pieces: [0..<count])
     precondition(
         whole == cutDocument(record, pieces: [0..<count / 3, count / 3..<count]),
-        "a piece changes a document"
+        "the document depends on how the input is split"
     )
     var readerArena = Arena(limitBytes: 64 << 20)
     var arena = Arena(limitBytes: 64 << 20)
@@ -26,7 +26,7 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         }
         switch (expected, actual) {
         case (.failure(let expected), .failure(let actual)):
-            precondition(expected == actual, "extractor and reader refuse for different reasons")
+            precondition(expected == actual, "the extractor and the reader reject the input for different reasons")
         case (.success(let value), .success(.fields)):
             precondition(value.has(.map), "only an object has fields")
             unsafe check(values[0], "a", of: value)
@@ -34,7 +34,7 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         case (.success(let value), .success(.value)):
             precondition(!value.has(.map), "an object has fields")
         case (.success, .failure), (.failure, .success):
-            preconditionFailure("extractor and reader disagree on what JSON is")
+            preconditionFailure("the extractor and the reader disagree on whether the input is valid")
         }
     }
     return 0
@@ -56,7 +56,10 @@ private func check(_ value: Value, _ name: String, of record: Value) {
     for index in stride(from: 0, to: record.pairs.count, by: 2) where record.pairs[index].text.string == name {
         expected = record.pairs[index + 1]
     }
-    precondition(JSONFieldExtractor.isAbsent(value) == JSONFieldExtractor.isAbsent(expected), "a field came or went")
+    precondition(
+        JSONFieldExtractor.isAbsent(value) == JSONFieldExtractor.isAbsent(expected),
+        "the extractor and the reader disagree on whether a field is present"
+    )
     precondition(text(of: value) == text(of: expected), "extractor and reader found different values")
 }
 

@@ -52,7 +52,7 @@ private let source = """
 private let actors: CompiledActors = {
     do {
         guard let program = Frontend.check(SourceFile(name: "fuzz.fl", text: source)).program else {
-            preconditionFailure("the program is right")
+            preconditionFailure("the program must be valid")
         }
         var compiler = ProgramCompiler()
         let forms = try compiler.add(program)
@@ -63,7 +63,7 @@ private let actors: CompiledActors = {
         }
         return try CompiledActors(definitions)
     } catch {
-        preconditionFailure("the program runs: \(error)")
+        preconditionFailure("the program failed: \(error)")
     }
 }()
 

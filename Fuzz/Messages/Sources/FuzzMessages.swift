@@ -11,16 +11,16 @@ public func fuzzMessages(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }
     let input = unsafe Array(UnsafeBufferPointer(start: bytes, count: count))
     if let message = try? ManagerMessage(input) {
-        precondition((try? ManagerMessage(message.bytes)) == message, "what a manager says is written as it was read")
+        precondition((try? ManagerMessage(message.bytes)) == message, "a manager message must round-trip")
     }
     if let message = try? WorkerMessage(input) {
-        precondition((try? WorkerMessage(message.bytes)) == message, "what a worker says is written as it was read")
+        precondition((try? WorkerMessage(message.bytes)) == message, "a worker message must round-trip")
     }
     if let order = try? ProgramOrder(input) {
-        precondition((try? ProgramOrder(order.bytes)) == order, "what is said to a program is written as it was read")
+        precondition((try? ProgramOrder(order.bytes)) == order, "a command to a program must round-trip")
     }
     if let news = try? ProgramNews(input) {
-        precondition((try? ProgramNews(news.bytes)) == news, "what a program says is written as it was read")
+        precondition((try? ProgramNews(news.bytes)) == news, "an event from a program must round-trip")
     }
     _ = try? ExchangeTrial.countFrames(in: input, piece: 1 + count % 100)
     if let values = try? options.decode(input) {
@@ -32,7 +32,7 @@ public func fuzzMessages(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
 private let options: OptionValues = {
     let text = "(define add (lambda (a) (lambda (b) (+ a b)))) (define twice (lambda (x) (* 2 x)))"
     guard let program = Frontend.check(SourceFile(name: "fuzz.fl", text: text)).program else {
-        preconditionFailure("the program is right")
+        preconditionFailure("the program must be valid")
     }
     return OptionValues(LambdaIndex(program))
 }()

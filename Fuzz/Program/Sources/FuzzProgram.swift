@@ -16,8 +16,8 @@ public func fuzzProgram(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     if let bundle { _ = DiagnosticRenderer(source: bundle).text(Frontend.check(bundle).diagnostics) }
     guard case .formatted(let text) = Formatter.format(source) else { return 0 }
     guard case .formatted(let again) = Formatter.format(SourceFile(name: "<formatted>", text: text)) else {
-        preconditionFailure("what the formatter wrote doesn't read")
+        preconditionFailure("the formatter's output does not parse")
     }
-    precondition(text == again, "formatting twice isn't formatting once")
+    precondition(text == again, "formatting is not idempotent")
     return 0
 }

@@ -15,7 +15,7 @@ public func fuzzRaftLog(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     do {
         try open(with: input, choice: choice, offset: offset)
     } catch {
-        preconditionFailure("a disk that works is refused: \(error)")
+        preconditionFailure("the log failed on a working disk: \(error)")
     }
     return 0
 }
@@ -54,8 +54,8 @@ private func open(with input: [UInt8], choice: UInt8, offset: Int) throws {
     let writer = try opened.store.makeSnapshot()
     try opened.store.install(writer, position: base, membership: Membership(voters: [ReplicaID(node: 1)]))
     let again = try RaftLogStore.open(disk: disk, directory: directory).state
-    precondition(again.entries == [entry] && again.hardState == hardState, "what was written is found")
-    precondition(again.damagedEnd == nil, "what was noted as damaged is noted")
+    precondition(again.entries == [entry] && again.hardState == hardState, "written entries must be recovered")
+    precondition(again.damagedEnd == nil, "damage that was recorded must not be reported again")
 }
 
 /// Writes a few batches and a snapshot.

@@ -44,12 +44,12 @@ private func readRows(_ bytes: [UInt8], blockBytes: Int, form: RecordBatch.Form)
         var merger = try RunMerger([run, run], routing: Routing(keyGroupCount: 64, partitionCount: 4, subtaskCount: 2))
         while let cursor = merger.current {
             let row = cursor.row
-            precondition(row.size <= 2 * bytes.count, "a row is longer than all rows")
+            precondition(row.size <= 2 * bytes.count, "a row is larger than the whole input")
             _ = look(at: row)
             try merger.advance()
         }
     } catch {
-        precondition(error.reason == .corrupt, "what isn't a run is corrupt")
+        precondition(error.reason == .corrupt, "an invalid run must be reported as corrupt")
     }
 }
 
@@ -83,7 +83,7 @@ private func readSpillFile(_ bytes: [UInt8], damagedAt offset: Int, with mask: U
             precondition(content == block, "a damaged block was delivered")
         }
     } catch {
-        precondition(error.reason == .corrupt, "what was damaged is corrupt")
+        precondition(error.reason == .corrupt, "a damaged file must be reported as corrupt")
     }
 }
 

@@ -25,22 +25,22 @@ private func compareKeys(_ left: Bytes, _ right: Bytes) {
     for key in [left, right] {
         guard (try? ValueCodec.decode(key, in: &arena, text: .borrowed)) != nil else { return }
     }
-    precondition(order.signum() == -reversed.signum(), "the order of keys depends on which is asked first")
+    precondition(order.signum() == -reversed.signum(), "the order of two keys depends on the order of the arguments")
 }
 
 private func readValue(_ bytes: Bytes) {
     var arena = Arena(limitBytes: 64 << 20)
     guard let value = try? ValueCodec.decode(bytes, in: &arena, text: .borrowed) else {
-        precondition(arena.usedBytes <= 32 * bytes.count + 1_024, "refused bytes took memory out of proportion")
+        precondition(arena.usedBytes <= 32 * bytes.count + 1_024, "rejected input used disproportionate memory")
         return
     }
     var written = ByteBuffer()
     do throws(ValueWalkError) {
         try ValueCodec.encodeNamingFunctions(value, into: &written)
     } catch {
-        preconditionFailure("what was decoded can't be encoded")
+        preconditionFailure("a decoded value cannot be encoded")
     }
-    precondition(Bytes.areEqual(written.bytes, bytes), "an encoding has two forms")
+    precondition(Bytes.areEqual(written.bytes, bytes), "a value has two encodings")
 }
 
 private func readState(_ bytes: Bytes) {
@@ -50,7 +50,7 @@ private func readState(_ bytes: Bytes) {
     var written = ByteBuffer()
     state.encode(into: &written)
     guard let again = try? AggregateState(decoding: written.bytes, in: &arena) else {
-        preconditionFailure("a state that was written can't be read")
+        preconditionFailure("a state that was written cannot be read")
     }
     state.merge(again)
     _ = (state.sum(), state.mean(), state.minimumValue(), state.maximumValue())

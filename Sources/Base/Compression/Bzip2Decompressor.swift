@@ -45,8 +45,8 @@ final class Bzip2Decompressor: DecompressionMachine {
         case BZ_STREAM_END: return DecompressionStep(progress: progress, isAtBoundary: true)
         case BZ_OK: return DecompressionStep(progress: progress, isAtBoundary: false)
         case BZ_MEM_ERROR: throw .outOfMemory
-        case BZ_DATA_ERROR_MAGIC: throw .corrupt(offset: offset, reason: "there is something that isn't bzip2")
-        default: throw .corrupt(offset: offset + Int64(consumed), reason: "the data isn't what its checksum says")
+        case BZ_DATA_ERROR_MAGIC: throw .corrupt(offset: offset, reason: "the data is not in bzip2 format")
+        default: throw .corrupt(offset: offset + Int64(consumed), reason: "the data does not match its checksum")
         }
     }
 

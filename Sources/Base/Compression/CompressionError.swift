@@ -20,13 +20,13 @@ package enum CompressionError: Error, Hashable, Sendable, CustomStringConvertibl
     package var description: String {
         switch self {
         case .truncated(let offset):
-            "the compressed bytes end too early, at byte \(offset) of the file"
+            "the compressed data is truncated at byte \(offset) of the file"
         case .corrupt(let offset, let reason):
-            "the compressed bytes are damaged near byte \(offset) of the file: \(reason)"
+            "the compressed data is damaged near byte \(offset) of the file: \(reason)"
         case .tooLarge(let reason):
-            "the result doesn't fit: \(reason)"
+            "the result does not fit: \(reason)"
         case .needsMemory(let bytes, let limit):
-            "that takes \(bytes >> 20) MiB of memory for one file, and \(limit >> 20) are allowed"
+            "decompressing one file needs \(bytes >> 20) MiB of memory, but the limit is \(limit >> 20) MiB"
         case .unsupported(let reason):
             reason
         case .outOfMemory:

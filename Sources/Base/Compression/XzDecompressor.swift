@@ -52,10 +52,13 @@ final class XzDecompressor: DecompressionMachine {
         case LZMA_MEM_ERROR: throw .outOfMemory
         case LZMA_MEMLIMIT_ERROR:
             throw unsafe .needsMemory(bytes: lzma_memusage(self.stream), limit: Self.memoryLimit)
-        case LZMA_FORMAT_ERROR: throw .corrupt(offset: offset, reason: "there is something that isn't xz")
+        case LZMA_FORMAT_ERROR: throw .corrupt(offset: offset, reason: "the data is not in xz format")
         case LZMA_OPTIONS_ERROR:
-            throw .corrupt(offset: offset + Int64(consumed), reason: "it has options that this liblzma doesn't know")
-        default: throw .corrupt(offset: offset + Int64(consumed), reason: "the data isn't what its checksum says")
+            throw .corrupt(
+                offset: offset + Int64(consumed),
+                reason: "the stream uses options that this version of liblzma does not support"
+            )
+        default: throw .corrupt(offset: offset + Int64(consumed), reason: "the data does not match its checksum")
         }
     }
 }

@@ -23,7 +23,7 @@ public struct SplitMix64: RandomNumberGenerator, Sendable {
     /// This does not use the standard library's mapping, so that a seed gives the same sequence on any toolchain. The
     /// bias is below 2⁻³² for ranges shorter than 2³².
     public mutating func next(in range: Range<Int>) -> Int {
-        precondition(!range.isEmpty, "no number lies in an empty range")
+        precondition(!range.isEmpty, "the range must not be empty")
         let width = UInt64(range.upperBound - range.lowerBound)
         return range.lowerBound + Int(self.next().multipliedFullWidth(by: width).high)
     }

@@ -30,7 +30,7 @@ package struct EnvironmentError: Error, Hashable, Sendable, CustomStringConverti
     }
 
     package var description: String {
-        "can't \(self.attempt): \(self.detail); \(self.advice)"
+        "cannot \(self.attempt): \(self.detail); \(self.advice)"
     }
 
     private var advice: String {
@@ -39,7 +39,7 @@ package struct EnvironmentError: Error, Hashable, Sendable, CustomStringConverti
         case .notFound: "check the path"
         case .alreadyExists: "remove it or choose another name"
         case .notPermitted: "check the permissions of the path and of the directories above it"
-        case .other: "check the path and the machine's log"
+        case .other: "check the path and the system log"
         }
     }
 }

@@ -24,7 +24,11 @@ package protocol ReadOnlyFile: DiskFile {}
 
 extension ReadOnlyFile {
     private var refusal: EnvironmentError {
-        EnvironmentError("write '\(self.path)'", reason: .notPermitted, detail: "files of others are only read")
+        EnvironmentError(
+            "write '\(self.path)'",
+            reason: .notPermitted,
+            detail: "the file is read-only because it has another owner"
+        )
     }
 
     package func append(_ bytes: UnsafeRawBufferPointer) throws(EnvironmentError) { throw self.refusal }

@@ -35,7 +35,7 @@ package final class ChildProcess: Sendable {
         var ends: [Int32] = [-1, STDERR_FILENO]
         if readsErrors {
             let code = unsafe weir_make_pipe(&ends)
-            guard code == 0 else { throw .system("make a pipe for the program '\(path)'", code: code) }
+            guard code == 0 else { throw .system("create a pipe for the program '\(path)'", code: code) }
         }
         defer { if readsErrors { close(ends[1]) } }
         let texts = ([path] + arguments).map { Array($0.utf8CString) }
@@ -124,7 +124,7 @@ package final class ChildProcess: Sendable {
                 found = unsafe waitpid(self.identifier, &status, 0)
             } while found < 0 && errno == EINTR
             if self.wasEndedHere.load(ordering: .relaxed) { return .unneeded }
-            return .other(found < 0 ? "ended, and the kernel doesn't say how" : Self.text(ofStatus: status))
+            return .other(found < 0 ? "ended with an unknown exit status" : Self.text(ofStatus: status))
         }
     }
 

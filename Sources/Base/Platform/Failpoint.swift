@@ -62,7 +62,8 @@ package enum Failpoint: String, CaseIterable, Sendable {
     package static var problem: String? {
         guard let text = ProcessEnvironment.value(self.variable), self.armed == nil else { return nil }
         let names = self.allCases.map(\.rawValue).joined(separator: ", ")
-        return "\(self.variable)=\(text) names no point: write one of \(names), and :N for the Nth time"
+        return "\(self.variable)=\(text) is not a valid failpoint: use one of \(names), optionally with :N for the Nth "
+            + "occurrence"
     }
 
     private static func read() -> (point: Failpoint, count: Int)? {

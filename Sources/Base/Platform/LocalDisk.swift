@@ -34,7 +34,7 @@ package struct LocalDisk: Disk {
         defer { close(descriptor) }
         // Some file systems, such as those of container volumes, do not support syncing a directory.
         guard fsync(descriptor) == 0 || errno == EINVAL || errno == EOPNOTSUPP else {
-            throw .last("make the name of '\(path)' durable")
+            throw .last("sync the directory entry of '\(path)' to disk")
         }
     }
 
@@ -106,7 +106,7 @@ package struct LocalDisk: Disk {
         let descriptor = PathCalls.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .last("open '\(path)'") }
         defer { close(descriptor) }
-        guard fsync(descriptor) == 0 else { throw .last("make '\(path)' durable") }
+        guard fsync(descriptor) == 0 else { throw .last("sync '\(path)' to disk") }
     }
 }
 
@@ -127,7 +127,7 @@ package final class LocalFile: DiskFile {
     package var size: Int64 {
         get throws(EnvironmentError) {
             var status = stat()
-            guard unsafe fstat(self.descriptor, &status) == 0 else { throw .last("look at '\(self.path)'") }
+            guard unsafe fstat(self.descriptor, &status) == 0 else { throw .last("get the size of '\(self.path)'") }
             return Int64(status.st_size)
         }
     }
@@ -183,6 +183,6 @@ package final class LocalFile: DiskFile {
     package func synchronize() throws(EnvironmentError) {
         // Sync the data and the length but not the modification time, which would cost a commit of the file system's
         // journal.
-        guard fdatasync(self.descriptor) == 0 else { throw .last("make '\(self.path)' durable") }
+        guard fdatasync(self.descriptor) == 0 else { throw .last("sync '\(self.path)' to disk") }
     }
 }

@@ -34,7 +34,7 @@ package final class MappedWords: Sendable {
     }
 
     private func checked(_ place: Int) -> Int {
-        precondition((0..<self.count).contains(place), "the file has such a place")
+        precondition((0..<self.count).contains(place), "the index must be within the file")
         return place
     }
 }

@@ -56,7 +56,7 @@ package struct PrivateDisk: Disk {
     private static func restrict(_ path: String, to mode: mode_t) throws(EnvironmentError) {
         // A file system that does not support permissions cannot restrict access.
         guard PathCalls.change(path, to: mode) == 0 || [EPERM, ENOTSUP, ENOSYS].contains(errno) else {
-            throw .last("take the rights of others on '\(path)'")
+            throw .last("restrict the permissions of '\(path)'")
         }
     }
 
@@ -69,7 +69,7 @@ package struct PrivateDisk: Disk {
         guard PathCalls.change(path, to: S_IRWXU) == 0 else {
             return .isShared(reason: "\(EnvironmentError.last("change its rights"))")
         }
-        guard !Self.isShared(path) else { return .isShared(reason: "its file system keeps no rights") }
+        guard !Self.isShared(path) else { return .isShared(reason: "its file system does not support permissions") }
         Self.restrictTree(path)
         return .becamePrivate
     }

@@ -30,7 +30,7 @@ package enum WholeFile {
         }
         let size = try file.size
         guard size <= byteLimit else {
-            let detail = "it has \(size) bytes, of at most \(byteLimit)"
+            let detail = "the file has \(size) bytes, but the limit is \(byteLimit)"
             throw EnvironmentError("read '\(path)'", reason: .other(code: EFBIG), detail: detail)
         }
         var bytes = [UInt8](repeating: 0, count: Int(size))

@@ -98,7 +98,9 @@ package struct TraceExport: Encodable {
     package var json: [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        guard let data = try? encoder.encode(self) else { preconditionFailure("texts and numbers always encode") }
+        guard let data = try? encoder.encode(self) else {
+            preconditionFailure("encoding strings and numbers cannot fail")
+        }
         return Array(data)
     }
 }

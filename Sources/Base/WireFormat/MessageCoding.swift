@@ -99,7 +99,7 @@ package struct MessageReader: Sendable {
     package mutating func readText() throws(MessageError) -> String {
         let offset = self.offset
         guard let text = String(validating: try self.readBytes(), as: UTF8.self) else {
-            throw .invalid("a text", offset: offset)
+            throw .invalid("a string", offset: offset)
         }
         return text
     }
@@ -132,9 +132,9 @@ package enum MessageError: Error, Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         switch self {
-        case .truncated(let offset): "it ends in the middle, behind byte \(offset)"
-        case .surplus(let byteCount): "\(byteCount) bytes are left at its end"
-        case .invalid(let what, let offset): "\(what) is wrong at byte \(offset)"
+        case .truncated(let offset): "it is truncated after byte \(offset)"
+        case .surplus(let byteCount): "it has \(byteCount) unexpected trailing bytes"
+        case .invalid(let what, let offset): "\(what) is invalid at byte \(offset)"
         case .nestedTooDeeply: "its values are nested too deeply"
         }
     }

@@ -46,7 +46,7 @@ public final class RecordBatch {
     public let form: Form
 
     public init(form: Form, capacity: Int) {
-        precondition(capacity >= Self.headerBytes, "a batch has room for a row")
+        precondition(capacity >= Self.headerBytes, "the capacity must be enough for one row")
         self.form = form
         unsafe self.state = .allocate(capacity: 1)
         let base = UnsafeMutableRawPointer.allocate(byteCount: capacity + 16, alignment: 16)
@@ -111,7 +111,10 @@ public final class RecordBatch {
     ///
     /// Throws if the bytes are not exactly `rowCount` complete rows, in which case the batch stays empty.
     public func accept(byteCount: Int, rowCount: Int) throws(RecordRowError) {
-        precondition(self.count == 0 && (0...self.capacity).contains(byteCount), "bytes fill an empty batch")
+        precondition(
+            self.count == 0 && (0...self.capacity).contains(byteCount),
+            "the batch must be empty and the bytes must fit in it"
+        )
         var offset = 0
         var found = 0
         while offset < byteCount {
@@ -198,11 +201,11 @@ public enum RecordRowError: Error, Hashable, Sendable, CustomStringConvertible {
     public var description: String {
         switch self {
         case .truncatedHeader(let byteCount):
-            "\(byteCount) bytes are left, fewer than the header of a row has"
+            "only \(byteCount) bytes remain, which is less than a row header"
         case .truncatedRow(let size, let byteCount):
-            "a row says that it has \(size) bytes, and \(byteCount) are left"
+            "a row declares a size of \(size) bytes, but only \(byteCount) remain"
         case .misaligned:
-            "a row doesn't begin at a multiple of 8"
+            "a row is not aligned to 8 bytes"
         case .otherCount(let expected, let found):
             "there are \(found) rows instead of \(expected)"
         }

@@ -165,7 +165,7 @@ extension ByteWriter {
     }
 
     package mutating func append(_ replicas: [ReplicaID], limit: Int) {
-        precondition(replicas.count <= limit, "more couldn't be read again")
+        precondition(replicas.count <= limit, "a longer list could not be decoded")
         self.append(UInt32(replicas.count))
         for replica in replicas { self.append(replica) }
     }

@@ -22,7 +22,10 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
     package init(_ texts: [String]) throws(Problem) {
         try self.init(all: texts)
         guard self.values[Self.versionsName] == nil else {
-            throw Problem(description: "can't use the label '\(Self.versionsName)': nodes say with it what they read")
+            throw Problem(
+                description: "cannot use the label '\(Self.versionsName)': it is reserved for the format versions that "
+                    + "a node supports"
+            )
         }
     }
 
@@ -33,16 +36,16 @@ package struct NodeLabels: Hashable, Sendable, CustomStringConvertible {
             guard parts.count == 2, parts.allSatisfy({ Self.isPart($0) }) else {
                 throw Problem(
                     description:
-                        "can't use the label '\(text)': it must be NAME=VALUE, each of at most \(Self.bytesLimit) letters, digits and any "
-                        + "of '-_./'"
+                        "cannot use the label '\(text)': it must be NAME=VALUE, each of at most \(Self.bytesLimit) "
+                        + "letters, digits and any of '-_./'"
                 )
             }
             guard values.updateValue(String(parts[1]), forKey: String(parts[0])) == nil else {
-                throw Problem(description: "can't use two labels '\(parts[0])'")
+                throw Problem(description: "the label '\(parts[0])' is given more than once")
             }
         }
         guard values.count <= Self.countLimit else {
-            throw Problem(description: "can't use \(values.count) labels: there may be \(Self.countLimit)")
+            throw Problem(description: "cannot use \(values.count) labels: the limit is \(Self.countLimit)")
         }
         self.values = values
     }

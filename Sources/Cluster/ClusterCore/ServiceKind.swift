@@ -31,9 +31,9 @@ package struct ServiceKind: Sendable {
         ownGroup: String? = nil,
         isFollowed: Bool = false
     ) {
-        precondition(Self.isName(name), "a service is named by letters, digits and hyphens")
-        precondition(version >= 1, "0 stands for a service that a node doesn't have")
-        precondition(ownGroup?.hasPrefix(".") ?? true, "users could take the name")
+        precondition(Self.isName(name), "a service name must consist of letters, digits and hyphens")
+        precondition(version >= 1, "version 0 is reserved for a service that a node lacks")
+        precondition(ownGroup?.hasPrefix(".") ?? true, "the name of an internal group must start with a dot")
         self.name = name
         self.version = version
         self.machine = machine

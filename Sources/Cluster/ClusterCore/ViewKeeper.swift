@@ -66,7 +66,10 @@ package struct ViewKeeper: Sendable {
     private var downSince: [ReplicaID: Int64] = [:]
 
     package init(configuration: Configuration = Configuration()) {
-        precondition(configuration.voterCount % 2 == 1, "an even number of voters bears no more losses")
+        precondition(
+            configuration.voterCount % 2 == 1,
+            "the number of voters must be odd, because an even number tolerates no more failures"
+        )
         self.configuration = configuration
     }
 

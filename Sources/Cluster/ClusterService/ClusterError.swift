@@ -23,13 +23,15 @@ package enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         switch self {
         case .unavailable(let group):
-            "can't reach a leader of the group '\(group)': fewer than a majority of its voters answer; nothing was changed, try again"
+            "cannot reach a leader of the group '\(group)': fewer than a majority of its voters respond; nothing was "
+                + "changed, try again"
         case .unknownOutcome:
-            "can't say whether it was done: the leader was lost before it answered; read before you try again, or try again with the "
-                + "same Idempotency-Key"
+            "the outcome is unknown: the leader was lost before it replied; check the result before you retry, or "
+                + "retry with the same Idempotency-Key"
         case .overloaded:
-            "can't take more just now: too much is waiting to be replicated; nothing was changed, try again later"
-        case .noSuchGroup(let group): "can't find the group '\(group)': nothing was ever written to it"
+            "the cluster is overloaded: too many writes are waiting to be replicated; nothing was changed, try again "
+                + "later"
+        case .noSuchGroup(let group): "cannot find the group '\(group)': nothing has been written to it"
         case .refused(let what): what
         case .node(let what): what
         }

@@ -43,8 +43,8 @@ extension ClusterNode {
         let call = Call(group: group, request: request, caller: caller, deadline: deadline)
         guard !self.isStopped else { return self.answer(call, .failure(.unavailable(group: group))) }
         if case .command(let bytes) = request, bytes.count > Frame.commandBytesLimit {
-            let most = "\(Frame.commandBytesLimit >> 20) MiB at a time are allowed: divide it"
-            return self.answer(call, .failure(.refused("can't change \(bytes.count) bytes: \(most)")))
+            let most = "the limit is \(Frame.commandBytesLimit >> 20) MiB per write; split it into smaller writes"
+            return self.answer(call, .failure(.refused("cannot write \(bytes.count) bytes: \(most)")))
         }
         guard self.calls.count < self.configuration.callsLimit else { return self.answer(call, .failure(.overloaded)) }
         let number = self.calls.add(call)

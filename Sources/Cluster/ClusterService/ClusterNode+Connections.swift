@@ -141,12 +141,13 @@ extension ClusterNode {
     /// If this throws, the connection is closed.
     func greeted(_ message: Weir_Cluster_ClusterMessage) throws(TransportError) -> ReplicaID {
         guard case .hello(let hello) = message.payload else {
-            throw .unexpected("a connection begins with a greeting")
+            throw .unexpected("a connection must start with a hello message")
         }
         guard self.identity.hasID else { throw .early }
         guard hello.version == Self.protocolVersion, hello.cluster == self.identity.cluster else {
             throw .unexpected(
-                "a node of the cluster '\(hello.cluster)' (protocol \(hello.version)) took this one for one of its own"
+                "the peer belongs to a different cluster or protocol version (cluster '\(hello.cluster)', protocol "
+                    + "\(hello.version))"
             )
         }
         let sender = ReplicaID(message.sender)
@@ -164,7 +165,7 @@ extension ClusterNode {
         switch message.payload {
         case .raft(let encoded):
             guard let message = RaftMessage(encoded), message.sender == sender else {
-                throw .unexpected("node \(sender) sent a Raft message that can't be one of its own")
+                throw .unexpected("node \(sender) sent a Raft message that is malformed or names another sender")
             }
             guard let host = self.host(ofGroup: encoded.group) else { return }
             self.perform(host.step(.received(message)), of: host)
@@ -188,8 +189,9 @@ extension ClusterNode {
     func compareClocks() {
         for (node, lead) in self.clocks.tick(now: self.now) {
             self.log(
-                "warning: the clock of node \(node) is \(Quantity.duration(.milliseconds(abs(lead)))) \(lead > 0 ? "ahead of" : "behind") this node's: "
-                    + "(now) and the times in logs differ by that, timers and leases don't; set the one that is wrong"
+                "warning: the clock of node \(node) is \(Quantity.duration(.milliseconds(abs(lead)))) "
+                    + "\(lead > 0 ? "ahead of" : "behind") this node's clock; this affects (now) and the times in "
+                    + "logs, but not timers or leases; correct the clock that is wrong"
             )
         }
     }
@@ -247,7 +249,7 @@ final class InboundConnection: ChannelInboundHandler {
 
     /// Whether a message was rejected, in which case the messages that arrived with it are ignored.
     private var isRefused = false
-    private var address = "somebody"
+    private var address = "an unknown address"
     private let poller = ConnectionPoller()
 
     init(node: ClusterNode, isSecure: Bool) {
@@ -293,7 +295,9 @@ final class InboundConnection: ChannelInboundHandler {
             if let peer = self.peer {
                 try self.node.assumeIsolated { try $0.receive(message, from: peer) }
             } else if case .join(let request) = message.payload {
-                guard !self.hasAskedToJoin else { throw TransportError.unexpected("a newcomer asked twice") }
+                guard !self.hasAskedToJoin else {
+                    throw TransportError.unexpected("a joining node sent two join requests")
+                }
                 self.hasAskedToJoin = true
                 self.close(context.channel, in: Self.answerLimit)
                 let (node, channel) = (self.node, context.channel)
@@ -301,7 +305,9 @@ final class InboundConnection: ChannelInboundHandler {
             } else {
                 let sender = ReplicaID(message.sender)
                 guard self.isProven(sender) else {
-                    throw TransportError.unexpected("somebody without the certificate of node \(sender) spoke for it")
+                    throw TransportError.unexpected(
+                        "the peer claims to be node \(sender) but does not have that node's certificate"
+                    )
                 }
                 self.peer = try self.node.assumeIsolated { try $0.greeted(message) }
                 self.deadline?.cancel()

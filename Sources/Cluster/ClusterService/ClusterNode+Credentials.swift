@@ -57,7 +57,7 @@ extension ClusterNode {
             for node in self.addresses.keys.sorted() { self.send(.join(request), to: node) }
             self.flushLinks()
         } catch {
-            self.log("can't renew this node's certificate: \(error)")
+            self.log("cannot renew this node's certificate: \(error)")
         }
     }
 
@@ -77,7 +77,7 @@ extension ClusterNode {
             self.send(.joined(answer), to: node)
             self.flushLinks()
         } catch {
-            self.log("can't renew the certificate of node \(node): \(error)")
+            self.log("cannot renew the certificate of node \(node): \(error)")
         }
     }
 
@@ -89,7 +89,7 @@ extension ClusterNode {
             try self.use(try await self.files.runIfActive { try store.renew(Array(answer.certificate), at: time) })
             self.log("this node's certificate was renewed")
         } catch {
-            self.log("can't use the certificate that came: \(error)")
+            self.log("cannot use the received certificate: \(error)")
         }
     }
 
@@ -102,7 +102,7 @@ extension ClusterNode {
             let key = try self.store.joiningKey(at: self.time)
             // The name is only for display. Some hosts, such as IPv6 addresses, are not valid names.
             guard let name = NodeName(self.address.host) ?? NodeName("node") else {
-                throw ClusterError.refused("\(self.address.host) names no node")
+                throw ClusterError.refused("\(self.address.host) is not a valid node name")
             }
             request.secret = Array(token.secret)
             request.certificateRequest = Array(
@@ -135,7 +135,7 @@ extension ClusterNode {
         try await self.files.runIfActive {
             guard try store.loadAuthority() != nil else {
                 throw ClusterError.refused(
-                    "this node can't make certificates: join through the node on which 'weir cluster init' ran"
+                    "this node cannot issue certificates; join through the node on which 'weir cluster init' ran"
                 )
             }
             try store.changeTokens { tokens throws(JoinRefusal) in
@@ -156,7 +156,7 @@ extension ClusterNode {
         let newcomer = try Self.newcomer(request)
         let (authority, certificate) = try await self.files.runIfActive {
             guard let authority = try store.loadAuthority() else {
-                throw ClusterError.refused("the authority's key is gone")
+                throw ClusterError.refused("the key of the certificate authority is missing")
             }
             _ = try store.changeTokens { tokens throws(JoinRefusal) in
                 try tokens.redeem(newcomer.digest, for: newcomer.request.key, as: id, at: time)
@@ -173,7 +173,8 @@ extension ClusterNode {
     ) throws(ClusterError) -> (digest: Digest, request: CertificateRequest) {
         guard let certificateRequest = CertificateRequest(bytes: Array(request.certificateRequest)) else {
             throw .refused(
-                "connections of this cluster are secured: join with --token, which 'weir cluster token' prints"
+                "this cluster requires secured connections; join with --token and the token that 'weir cluster token' "
+                    + "prints"
             )
         }
         return (JoinToken.digest(of: Array(request.secret)), certificateRequest)

@@ -50,7 +50,7 @@ extension ClusterNode {
     /// Throws if the message is malformed or has an invalid signature, and the connection is then closed.
     func take(_ encoded: Weir_Cluster_GossipUpdate, from sender: ReplicaID) throws(TransportError) {
         guard let message = GossipMessage(encoded, from: sender) else {
-            throw .unexpected("node \(sender) sent gossip that can't be read")
+            throw .unexpected("node \(sender) sent a malformed gossip message")
         }
         guard self.credentials != nil else { return self.perform(self.gossip.step(.received(message))) }
         let directory = self.directory
@@ -77,10 +77,10 @@ extension ClusterNode {
         switch record.status {
         case .alive, .suspect:
             guard self.unreachable.remove(record.id) != nil else { return }
-            self.log("node \(record.id) answers again")
+            self.log("node \(record.id) is reachable again")
         case .unreachable, .left:
             guard self.unreachable.insert(record.id).inserted else { return }
-            self.log("node \(record.id) doesn't answer")
+            self.log("node \(record.id) is unreachable")
         }
         self.tellMembers()
     }
@@ -92,7 +92,7 @@ extension ClusterNode {
         let statuses: [MemberRecord.Status] = [.suspect, .unreachable]
         metrics.add(
             "gossip_suspicions_total",
-            "Times that another node became suspect or unreachable.",
+            "The number of times that another node became suspect or unreachable.",
             .counter,
             statuses.map { ("status=\"\($0)\"", self.statusChangeCounts[$0] ?? 0) }
         )

@@ -36,7 +36,10 @@ extension ClusterNode {
         let place = service.map { GroupFolder(group: group, service: $0) }
         let folder = place.map { "\(Self.groupsFolder)/\($0.name)" } ?? Self.metadataFolder
         guard let machine = service.map({ self.kinds[$0]?.machine }) ?? ClusterDirectory.self else {
-            throw .node("can't keep a replica of the group '\(group)': this node knows no service '\(service ?? "")'")
+            throw .node(
+                "cannot host a replica of the group '\(group)': this node does not support the service "
+                    + "'\(service ?? "")'"
+            )
         }
         var configuration = self.configuration.raft
         configuration.tellsCommits = service.flatMap { self.kinds[$0]?.isFollowed } ?? false
@@ -108,9 +111,11 @@ extension ClusterNode {
                 self.wakeWaiters { $0.group == host.group }
             case .opened: if host.group == Self.metadataGroup { self.noteMetadata() }
             case .becameLeader(let term):
-                if !self.configuration.isAlone { self.log("this node leads \(self.title(of: host)) in term \(term)") }
+                if !self.configuration.isAlone {
+                    self.log("this node is the leader of \(self.title(of: host)) in term \(term)")
+                }
             case .steppedDown(let term):
-                self.log("this node doesn't lead \(self.title(of: host)) any more, since term \(term)")
+                self.log("this node is no longer the leader of \(self.title(of: host)), as of term \(term)")
                 self.tellService(of: host)
             case .missesLeader(let leader, let silence): self.noteMissing(leader, of: host, silence)
             case .failed(let reason, let mayRestart): self.failed(host, reason, mayRestart: mayRestart)
@@ -124,8 +129,9 @@ extension ClusterNode {
         let (delay, worked) = self.ticker?.worst ?? (.zero, .zero)
         let milliseconds = { (duration: Duration) in Int64(duration / .milliseconds(1)) }
         self.log(
-            "node \(leader), which leads \(self.title(of: host)), was silent for \(silence) ms; this node was late by up to "
-                + "\(milliseconds(delay)) ms itself, and worked for \(milliseconds(worked)) ms of them"
+            "node \(leader), the leader of \(self.title(of: host)), was silent for \(silence) ms; this node's own "
+                + "timer was delayed by up to \(milliseconds(delay)) ms, of which it was busy for "
+                + "\(milliseconds(worked)) ms"
         )
     }
 
@@ -206,14 +212,16 @@ extension ClusterNode {
     /// left.
     package func remove(_ number: UInt32) async throws(ClusterError) {
         guard let node = self.directory.nodes[number], node.status != .left else {
-            throw .refused("can't remove node \(number): the cluster has no such node; 'weir nodes' lists them")
+            throw .refused("cannot remove node \(number): the cluster has no such node; 'weir nodes' lists them")
         }
         let voters = self.hosts[Self.metadataGroup]?.replica?.membership.voters ?? []
         let hasHeir = self.directory.nodes.values.contains {
             $0.id != node.id && $0.status == .up && $0.roles.contains(.voter)
         }
         guard voters != [node.id] || hasHeir else {
-            throw .refused("can't remove node \(number): no other decides; add a node that may, or stop the cluster")
+            throw .refused(
+                "cannot remove node \(number): it is the only voter; add a node that can vote, or stop the cluster"
+            )
         }
         let command = DirectoryCommand.judge(node.id, node.status == .down ? .left : .leaving)
         _ = try await self.call(.command(command.encoded), group: Self.metadataGroup)
@@ -309,7 +317,8 @@ extension ClusterNode {
         if let group = self.directory.groups[name], group.service == service.name { return }
         guard self.mayHave(name, of: service.name) else {
             throw .refused(
-                "can't make a group '\(name)': a name has up to 64 letters, digits, '-', '_' and '.', and begins with a letter or a digit"
+                "cannot create the group '\(name)': a name must have at most 64 letters, digits, '-', '_' and '.', and "
+                    + "start with a letter or a digit"
             )
         }
         let founders = await self.knownVoters()
@@ -328,8 +337,8 @@ extension ClusterNode {
         case .unreadable: throw self.missing(service, for: name, nil)
         case .refused, nil:
             throw .refused(
-                "can't make the group '\(name)' of the \(service.name): another service has one of this name, or the cluster "
-                    + "has \(ClusterDirectory.groupsLimit) groups, which is the limit"
+                "cannot create the group '\(name)' for the \(service.name) service: another service has a group with "
+                    + "this name, or the cluster has reached the limit of \(ClusterDirectory.groupsLimit) groups"
             )
         }
     }
@@ -368,7 +377,7 @@ extension ClusterNode {
             self.toldVoters = replica.membership.voters
             let names = self.toldVoters.map(\.description).joined(separator: ", ")
             let title = "\(self.toldVoters.count == 1 ? "node" : "nodes") \(names)"
-            if !self.configuration.isAlone { self.log("the cluster is decided by \(title)") }
+            if !self.configuration.isAlone { self.log("the cluster's voters are now: \(title)") }
         }
         for host in self.sortedHosts where host !== metadata && host.isLeader {
             guard let membership = host.replica?.membership, !membership.isJoint else { continue }

@@ -22,7 +22,8 @@ extension ClusterNode {
         if let known = try file.read() { self.identity = known }
         guard !self.identity.hasLeft else {
             throw .node(
-                "can't start: this node was removed from its cluster; start it with an empty --data directory to join as a new node"
+                "cannot start: this node was removed from its cluster; start it with an empty --data directory to join "
+                    + "as a new node"
             )
         }
         if self.identity.hasID {
@@ -41,7 +42,7 @@ extension ClusterNode {
                 try await self.join()
             } catch {
                 guard self.configuration.foundsUnlessAdmitted, !self.hasFoundMember else { throw error }
-                self.log("no other node belongs to a cluster: this one founds it")
+                self.log("no other node belongs to a cluster yet, so this node is creating one")
                 self.found()
             }
         }
@@ -59,8 +60,8 @@ extension ClusterNode {
         // The groups folder is created only after the metadata exists.
         guard names.contains(Self.groupsFolder), !names.contains(Self.metadataFolder) else { return }
         throw .node(
-            "can't start: '\(directory)/\(Self.metadataFolder)' is gone, and with it what this node promised the others; "
-                + "restore it, or start with an empty --data directory to join as a new node"
+            "cannot start: '\(directory)/\(Self.metadataFolder)' is missing, so this node has lost its votes and "
+                + "acknowledged writes; restore it, or start with an empty --data directory to join as a new node"
         )
     }
 
@@ -69,8 +70,8 @@ extension ClusterNode {
         let directory = self.configuration.directory
         let own = [IdentityFile.name, Self.groupsFolder, "credentials", "lock"]
         let others = ((try? self.disk.list(directory)) ?? []).filter { !own.contains($0) }
-        let files = others.first.map { "; other files are there, such as '\($0)'" } ?? ""
-        self.log("no node has used '\(directory)' before: this one founds a cluster of its own there\(files)")
+        let files = others.first.map { "; the directory contains other files, such as '\($0)'" } ?? ""
+        self.log("no node has used '\(directory)' before, so this node is creating a new cluster there\(files)")
     }
 
     private func found() {
@@ -113,7 +114,7 @@ extension ClusterNode {
         request.labels = self.ownLabels.description
         let key = try self.prepareJoining(&request)
         let seeds = self.configuration.seeds.filter { $0 != self.address }
-        var failure = "there is no other than itself"
+        var failure = "the only address given is this node's own"
         let end = self.now + self.configuration.joiningTime
         while true {
             for seed in seeds {
@@ -131,7 +132,7 @@ extension ClusterNode {
             try? await pause.futureResult.get()  // This fails only at shutdown.
         }
         let names = self.configuration.seeds.map(\.description).joined(separator: " or ")
-        throw .node("can't join the cluster of the node at \(names): \(failure)")
+        throw .node("cannot join the cluster of the node at \(names): \(failure)")
     }
 
     private func become(_ answer: Weir_Cluster_JoinAnswer, _ key: PrivateKey?) throws(ClusterError) {
@@ -149,7 +150,7 @@ extension ClusterNode {
     ) async throws -> Weir_Cluster_JoinAnswer {
         let promise = self.loop.makePromise(of: Weir_Cluster_JoinAnswer.self)
         let timeout = self.loop.scheduleTask(in: .milliseconds(self.configuration.callTimeout + 1_000)) {
-            promise.fail(TransportError.unexpected("it doesn't answer"))
+            promise.fail(TransportError.unexpected("the node did not respond"))
         }
         defer { timeout.cancel() }
         let channel: any Channel
@@ -191,7 +192,7 @@ extension ClusterNode {
         // A rejection also reports whether there is a cluster to join.
         answer.cluster = self.identity.cluster
         do {
-            guard self.identity.hasID else { throw ClusterError.refused("it doesn't belong to a cluster yet") }
+            guard self.identity.hasID else { throw ClusterError.refused("it does not belong to a cluster yet") }
             try await self.checkToken(request)
             let id = try await self.admit(request)
             try await self.certify(id, request, &answer)
@@ -215,18 +216,19 @@ extension ClusterNode {
     private func admit(_ request: Weir_Cluster_JoinRequest) async throws(ClusterError) -> ReplicaID {
         guard request.version == Self.protocolVersion else {
             throw .refused(
-                "it speaks version \(request.version) of the protocol, and this node \(Self.protocolVersion)"
+                "the joining node uses protocol version \(request.version), but the cluster uses version "
+                    + "\(Self.protocolVersion)"
             )
         }
         let names = [request.clusterName, self.identity.clusterName]
         guard names.contains("") || names[0] == names[1] else {
-            throw .refused("the cluster is called '\(names[1])', and the newcomer asked for '\(names[0])'")
+            throw .refused("the cluster is named '\(names[1])', but the joining node expects '\(names[0])'")
         }
         guard let birth = IdempotencyKey(bytes: Array(request.birth)), NodeAddress(request.address) != nil,
             request.httpAddress.utf8.count <= ClusterDirectory.textBytesLimit
-        else { throw .refused("its request isn't complete") }
+        else { throw .refused("the join request is incomplete") }
         let id = try await self.takeIn(request, as: birth)
-        self.log("node \(id) joins from \(request.address)")
+        self.log("node \(id) is joining from \(request.address)")
         return id
     }
 }
@@ -280,8 +282,9 @@ private final class JoiningConnection: ChannelInboundHandler {
         self.promise.fail(
             TransportError.unexpected(
                 self.isSecure
-                    ? "the node closed the connection without an answer"
-                    : "the node closed the connection; if its cluster is secured, join with a --token of 'weir cluster token'"
+                    ? "the node closed the connection without replying"
+                    : "the node closed the connection; if its cluster is secured, join with --token and a token from "
+                        + "'weir cluster token'"
             )
         )
     }

@@ -94,7 +94,7 @@ extension ClusterNode {
         milliseconds: Int64,
         _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void
     ) {
-        guard !self.isStopped else { return give(.failure(.node("this node is being stopped"))) }
+        guard !self.isStopped else { return give(.failure(.node("this node is shutting down"))) }
         guard self.questions.open.count < QuestionTable.limit else { return give(.failure(.overloaded)) }
         let number = self.questions.add(Question(node: node, deadline: self.now + milliseconds, give: give))
         guard node != self.id else {
@@ -103,7 +103,7 @@ extension ClusterNode {
             }
         }
         guard self.addresses[node] != nil else {
-            return self.answered(number, by: node, .failure(.node("node \(node) isn't a member of the cluster")))
+            return self.answered(number, by: node, .failure(.node("node \(node) is not a member of the cluster")))
         }
         var call = Weir_Cluster_NodeCall()
         call.id = number
@@ -153,7 +153,7 @@ extension ClusterNode {
         guard !self.questions.open.isEmpty else { return }
         for (number, question) in self.questions.open.sorted(by: { $0.key < $1.key }) where isDue(question) {
             self.questions.open[number] = nil
-            question.give(.failure(.node("node \(question.node) doesn't answer")))
+            question.give(.failure(.node("node \(question.node) did not respond")))
         }
     }
 }

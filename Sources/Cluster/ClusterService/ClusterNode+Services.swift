@@ -17,7 +17,7 @@ extension ClusterNode {
     /// Every service receives ticks and membership changes, and contributes metrics.
     package func attach(_ service: any NodeService, observing groups: ServiceKind?, receiving messages: ServiceKind?) {
         for case let kind? in [groups, messages] {
-            precondition(self.kinds[kind.name] != nil, "the node was made without the service '\(kind.name)'")
+            precondition(self.kinds[kind.name] != nil, "the node was created without the service '\(kind.name)'")
         }
         self.services.append(service)
         if let messages { self.receivers[messages.name] = service }

@@ -21,8 +21,8 @@ extension ClusterNode {
     func tellOfLabels() {
         guard self.configuration.labels.saying(ServiceVersions(of: self.kinds.values)) == nil else { return }
         self.log(
-            "warning: this node has \(NodeLabels.countLimit) labels, and can't tell the cluster which services it knows: new ones "
-                + "wait; start it with a --label less"
+            "warning: this node has \(NodeLabels.countLimit) labels, which leaves none for reporting the services that "
+                + "it supports, so new services cannot start; restart it with one --label fewer"
         )
     }
 
@@ -41,8 +41,8 @@ extension ClusterNode {
         if nodes.count > names.count { names.append("\(nodes.count - names.count) more") }
         let who = names.isEmpty ? "some nodes" : names.joined(separator: ", ")
         return .refused(
-            "can't make the group '\(group)' of the \(service.name): \(who) can't read it, as their version of Weir is too old; upgrade "
-                + "them, or take them off with 'weir nodes --remove', and try again"
+            "cannot create the group '\(group)' for the \(service.name) service: the version of Weir on \(who) is too "
+                + "old to read it; upgrade those nodes, or remove them with 'weir nodes --remove', and try again"
         )
     }
 
@@ -59,7 +59,8 @@ extension ClusterNode {
         let directory = self.directory
         if let service = directory.service(beyond: labels.versions) {
             throw .refused(
-                "its version of Weir is too old to read the \(service) of this cluster; install the version that the other nodes run"
+                "the joining node's version of Weir is too old to read the \(service) of this cluster; install the "
+                    + "version that the other nodes run"
             )
         }
         // A member that has never reported its versions may not support the command that includes labels.
@@ -80,8 +81,9 @@ extension ClusterNode {
                 _ = try await self.call(.command(label.encoded), group: Self.metadataGroup)
             }
             return id
-        case .outdated: throw .refused("what the cluster's nodes read has just changed; try again")
-        case .refused, .unreadable, nil: throw .refused("the cluster has as many nodes as it may have")
+        case .outdated:
+            throw .refused("the format versions that the cluster's nodes support have just changed; try again")
+        case .refused, .unreadable, nil: throw .refused("the cluster has reached its maximum number of nodes")
         }
     }
 }

@@ -181,8 +181,8 @@ package actor ClusterNode {
         }
         guard self.directoryLock != nil else {
             throw .node(
-                "can't use the data directory '\(self.configuration.directory)': another process does; stop it, or choose "
-                    + "another directory"
+                "cannot use the data directory '\(self.configuration.directory)': another process is using it; stop "
+                    + "that process, or choose another directory"
             )
         }
         self.files.start()
@@ -212,10 +212,11 @@ package actor ClusterNode {
         switch try PrivateDisk.claim(directory) {
         case .wasPrivate: break
         case .becamePrivate:
-            self.log("other users could read the data directory '\(directory)': its rights are this user's alone now")
+            self.log("other users could read the data directory '\(directory)'; access is now restricted to this user")
         case .isShared(let reason):
             self.log(
-                "warning: other users may read the data directory '\(directory)', with all keys and passwords in it: \(reason)"
+                "warning: other users may be able to read the data directory '\(directory)', including all keys and "
+                    + "passwords in it: \(reason)"
             )
         }
     }
@@ -265,7 +266,7 @@ package actor ClusterNode {
             return channel.localAddress?.port ?? address.port
         } catch {
             let reason = ConnectionFailure.reason(error)
-            throw .node("can't listen for other nodes on \(address): \(reason); choose another --listen")
+            throw .node("cannot listen for other nodes on \(address): \(reason); choose another --listen")
         }
     }
 

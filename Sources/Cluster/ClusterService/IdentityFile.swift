@@ -37,8 +37,8 @@ struct IdentityFile: Sendable {
 
     private var unreadable: ClusterError {
         .node(
-            "can't read who this node is from '\(self.path)': it isn't what was written; restore it from a backup, or start "
-                + "with an empty --data directory to join as a new node"
+            "cannot read this node's identity from '\(self.path)': the file is damaged; restore it from a backup, or "
+                + "start with an empty --data directory to join as a new node"
         )
     }
 
@@ -68,7 +68,7 @@ struct IdentityFile: Sendable {
             try self.disk.rename(draft, to: self.path)
             try self.disk.synchronizeDirectory(self.directory)
         } catch {
-            throw .node("can't note who this node is: \(error)")
+            throw .node("cannot save this node's identity: \(error)")
         }
     }
 }

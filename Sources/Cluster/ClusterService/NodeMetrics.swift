@@ -62,49 +62,54 @@ extension ClusterNode {
         }
         metrics.add(
             "raft_term",
-            "The term of the replica here.",
+            "The current term of this node's replica.",
             .gauge,
             replicas.map { ($0.labels, $0.replica.term.rawValue) }
         )
         metrics.add(
             "raft_is_leader",
-            "Whether the replica here leads.",
+            "Whether this node's replica is the leader.",
             .gauge,
             replicas.map { ($0.labels, $0.replica.role == .leader ? 1 : 0) }
         )
         let committed = replicas.map { ($0.labels, $0.replica.commitIndex.rawValue) }
         let applied = replicas.map { ($0.labels, $0.replica.appliedIndex.rawValue) }
-        metrics.add("raft_committed_entries_total", "Entries of the log that are committed.", .counter, committed)
-        metrics.add("raft_applied_entries_total", "Entries of the log that are applied.", .counter, applied)
-        metrics.add("raft_commit_index", "As raft_committed_entries_total: its older name.", .counter, committed)
-        metrics.add("raft_applied_index", "As raft_applied_entries_total: its older name.", .counter, applied)
+        metrics.add("raft_committed_entries_total", "The number of committed log entries.", .counter, committed)
+        metrics.add("raft_applied_entries_total", "The number of applied log entries.", .counter, applied)
+        metrics.add("raft_commit_index", "The older name of raft_committed_entries_total.", .counter, committed)
+        metrics.add("raft_applied_index", "The older name of raft_applied_entries_total.", .counter, applied)
         metrics.add(
             "raft_log_write_seconds",
-            "From when the log is given entries until the disk has them, fsync included.",
+            "The time taken to write log entries to disk, including fsync.",
             self.sortedHosts.map { ("group=\"\($0.group)\"", $0.writeTimes) }
         )
         metrics.add(
             "tick_delay_seconds",
-            "How much later than planned the node got to its ticks, and so to heartbeats.",
+            "The delay of the node's timer ticks, which also delays heartbeats.",
             self.ticker.map { [("", $0.delays)] } ?? []
         )
         metrics.add(
             "gossip_unreachable_nodes",
-            "Nodes that don't answer.",
+            "The number of unreachable nodes.",
             .gauge,
             [("", UInt64(self.unreachable.count))]
         )
         self.countGossip(into: &metrics)
-        metrics.add("calls_waiting", "Requests that aren't answered yet.", .gauge, [("", UInt64(self.calls.count))])
+        metrics.add(
+            "calls_waiting",
+            "The number of requests that are waiting for a reply.",
+            .gauge,
+            [("", UInt64(self.calls.count))]
+        )
         metrics.add(
             "transport_dropped_messages_total",
-            "Messages that no connection took.",
+            "The number of messages dropped because no connection could accept them.",
             .counter,
             self.links.values.sorted { $0.peer < $1.peer }.map { ("node=\"\($0.peer.node)\"", UInt64($0.droppedCount)) }
         )
         metrics.add(
             "transport_misbehaving_connections_total",
-            "Connections closed for what came on them.",
+            "The number of connections closed because the peer sent invalid data.",
             .counter,
             [("", UInt64(self.misbehavedCount))]
         )

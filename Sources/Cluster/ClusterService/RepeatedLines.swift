@@ -38,6 +38,6 @@ final class RepeatedLines: Sendable {
             return last
         }
         guard let omitted else { return }
-        self.next(omitted == 0 ? text : "\(text) (and \(omitted) times since it was said last)")
+        self.next(omitted == 0 ? text : "\(text) (repeated \(omitted) times since it was last logged)")
     }
 }

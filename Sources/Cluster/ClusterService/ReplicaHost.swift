@@ -221,6 +221,7 @@ final class ReplicaHost {
     }
 
     private static func advice(onUnreadable index: LogIndex) -> String {
-        "a later version of Weir wrote entry \(index) of its log; upgrade this node: the log is kept, and the replica goes on there"
+        "entry \(index) of its log was written by a newer version of Weir; upgrade this node, and the replica will "
+            + "resume from that entry"
     }
 }

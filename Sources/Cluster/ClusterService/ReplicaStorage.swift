@@ -324,7 +324,7 @@ private struct StorageWorker {
             else {
                 throw .snapshotDamaged(
                     snapshot.metadata.position,
-                    reason: "byte \(offset) doesn't begin a part of a state"
+                    reason: "there is no valid snapshot part at byte \(offset)"
                 )
             }
             offset += 4 + count

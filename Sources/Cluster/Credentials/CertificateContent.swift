@@ -15,7 +15,7 @@ struct CertificateContent: Hashable, Sendable {
     let isAuthority: Bool
 
     init(key: PublicKey, name: String, validity: ClosedRange<Int64>, isAuthority: Bool) {
-        precondition(name.utf8.count < WEIR_NAME_BYTES, "names are limited before")
+        precondition(name.utf8.count < WEIR_NAME_BYTES, "the caller must limit the length of the name")
         self.key = key
         self.name = name
         self.validity = validity

@@ -17,24 +17,27 @@ package enum CertificateError: Error, Hashable, Sendable, CustomStringConvertibl
     package var description: String {
         switch self {
         case .unreadable:
-            "can't read the certificate: it isn't one that Weir made; check that the address is that of a Weir node"
+            "cannot read the certificate: it was not issued by Weir; check that the address belongs to a Weir node"
         case .notAnAuthority:
-            "can't trust the authority's certificate: it is no authority's; copy 'authority.der' from another node of the cluster"
+            "cannot trust the authority's certificate: it is not a certificate authority's certificate; copy "
+                + "'authority.der' from another node of the cluster"
         case .otherAuthority:
-            "can't trust the certificate: another cluster's authority issued it; check the address, or let the node join this "
-                + "cluster with a token of 'weir cluster token'"
+            "cannot trust the certificate: another cluster's authority issued it; check the address, or join the node "
+                + "to this cluster with a token from 'weir cluster token'"
         case .notANode:
-            "can't trust the certificate: it names no node of this cluster; let the node join with a token of 'weir cluster token'"
+            "cannot trust the certificate: it does not name a node of this cluster; join the node with a token from "
+                + "'weir cluster token'"
         case .notYetValid(let identity, let seconds):
-            "can't trust the certificate of \(identity): it is valid only in \(Self.text(seconds)); set the clocks of both "
-                + "machines right"
+            "cannot trust the certificate of \(identity): it will not be valid for another \(Self.text(seconds)); "
+                + "check the clocks of both machines"
         case .expired(let identity, let seconds):
-            "can't trust the certificate of \(identity): it expired \(Self.text(seconds)) ago; check the clocks of both machines, "
-                + "or let the node join again with a token of 'weir cluster token'"
+            "cannot trust the certificate of \(identity): it expired \(Self.text(seconds)) ago; check the clocks of "
+                + "both machines, or rejoin the node with a token from 'weir cluster token'"
         case .requestNotSigned:
-            "can't issue the certificate: the request isn't signed by its key for this cluster; let the node join again"
+            "cannot issue the certificate: the request is not signed with its own key for this cluster; try joining "
+                + "the node again"
         case .otherKey:
-            "can't use the certificate: it belongs to another key than the node's; let the node join with a token of "
+            "cannot use the certificate: it does not match the node's private key; join the node with a token from "
                 + "'weir cluster token'"
         }
     }

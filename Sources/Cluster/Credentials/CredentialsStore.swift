@@ -249,15 +249,16 @@ package enum CredentialsError: Error, Hashable, Sendable, CustomStringConvertibl
         case .certificate(let error): error.description
         case .token(let error): error.description
         case .damaged(let path):
-            "can't read '\(path)': it isn't what Weir wrote there; restore it from a backup, or remove the directory it is in and "
-                + "let the node join again"
+            "cannot read '\(path)': the file is damaged; restore it from a backup, or remove the directory that "
+                + "contains it and rejoin the node"
         case .incomplete(let directory):
-            "can't use the credentials in '\(directory)': some of the files are missing; restore them from a backup, or remove the "
-                + "directory and let the node join again"
+            "cannot use the credentials in '\(directory)': some of the files are missing; restore them from a backup, "
+                + "or remove the directory and rejoin the node"
         case .alreadyMember(let directory):
-            "can't make or join a cluster: '\(directory)' says that this node belongs to one; choose another directory with --data"
+            "cannot create or join a cluster: the credentials in '\(directory)' show that this node already belongs to "
+                + "one; choose another directory with --data"
         case .locked(let directory):
-            "can't change the credentials in '\(directory)': another process is at it; try again"
+            "cannot change the credentials in '\(directory)': another process has locked them; try again"
         }
     }
 }

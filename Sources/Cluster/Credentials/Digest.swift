@@ -13,7 +13,7 @@ package struct Digest: Hashable, Sendable, CustomStringConvertible {
     package init(of content: [UInt8]) {
         var bytes = [UInt8](repeating: 0, count: Self.byteCount)
         let isDone = unsafe weir_digest(content, content.count, &bytes)
-        precondition(isDone == 1, "libcrypto knows SHA-256")
+        precondition(isDone == 1, "libcrypto failed to compute a SHA-256 digest")
         self.bytes = bytes
     }
 
@@ -56,7 +56,7 @@ enum Secret {
     static func random(count: Int) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         let isDone = unsafe weir_random(&bytes, count)
-        precondition(isDone == 1, "the system has random numbers")
+        precondition(isDone == 1, "the system failed to provide random numbers")
         return bytes
     }
 }

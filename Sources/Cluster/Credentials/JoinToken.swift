@@ -77,13 +77,15 @@ package enum JoinTokenError: Error, Hashable, Sendable, CustomStringConvertible 
     package var description: String {
         let reason =
             switch self {
-            case .notAToken: "it doesn't begin with 'weir1'"
+            case .notAToken: "it does not start with 'weir1'"
             case .wrongLength(let count, let expected):
-                "\(count) characters follow 'weir1' instead of \(expected): a part of it is missing, or something was added"
-            case .mistyped: "a character of it is wrong"
+                "it has \(count) characters after 'weir1' instead of \(expected), so part of it is missing or "
+                    + "something was added"
+            case .mistyped: "it contains a wrong character"
             }
         return
-            "can't read the join token: \(reason); copy the whole line that 'weir cluster token' prints on a node of the cluster"
+            "cannot read the join token: \(reason); copy the whole line that 'weir cluster token' prints on a node of "
+            + "the cluster"
     }
 }
 

@@ -66,13 +66,18 @@ package enum JoinRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case tooManyTokens
 
     package var description: String {
-        let advice = "make another one with 'weir cluster token' on a node of the cluster"
+        let advice = "create a new token with 'weir cluster token' on a node of the cluster"
         return switch self {
-        case .unknownToken: "can't join with this token: the cluster doesn't know it, or it expired long ago; \(advice)"
-        case .expired: "can't join with this token: it has expired; \(advice)"
-        case .alreadyRedeemed: "can't join with this token: another machine did, and each admits one; \(advice)"
+        case .unknownToken:
+            "cannot join with this token: the cluster does not recognise it, or it expired long ago; "
+                + "\(advice)"
+        case .expired: "cannot join with this token: it has expired; \(advice)"
+        case .alreadyRedeemed:
+            "cannot join with this token: another machine has already used it, and a token admits "
+                + "only one; \(advice)"
         case .tooManyTokens:
-            "can't make a join token: there are \(JoinTokens.countLimit) that haven't expired; use one of them, or wait"
+            "cannot create a join token: there are already \(JoinTokens.countLimit) unexpired tokens; use one of them, "
+                + "or wait until some expire"
         }
     }
 }

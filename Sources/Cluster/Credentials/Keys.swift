@@ -50,7 +50,7 @@ package struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable 
     package func sign(_ fields: SignedFields) -> [UInt8] {
         var signature = [UInt8](repeating: 0, count: PublicKey.signatureByteCount)
         let isDone = unsafe weir_sign(self.bytes, fields.bytes, fields.bytes.count, &signature)
-        precondition(isDone == 1, "a private key signs anything")
+        precondition(isDone == 1, "libcrypto failed to sign a message")
         return signature
     }
 
@@ -59,7 +59,7 @@ package struct PrivateKey: Sendable, CustomStringConvertible, CustomReflectable 
         var bytes = [UInt8](repeating: 0, count: CertificateContent.byteLimit)
         var plan = content.plan
         let count = unsafe weir_make_certificate(&plan, issuer, self.bytes, &bytes, bytes.count)
-        precondition(count > 0, "libcrypto makes a certificate of names and times that were checked")
+        precondition(count > 0, "libcrypto failed to create a certificate from validated names and times")
         return Array(bytes.prefix(count))
     }
 

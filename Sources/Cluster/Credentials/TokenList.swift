@@ -58,7 +58,7 @@ package struct TokenList: Sendable {
                     other.role != grant.role || other.program != grant.program
                 {
                     conflicting.insert(token)
-                    throw LineError(reason: "an earlier line has the same token with other rights")
+                    throw LineError(reason: "an earlier line has the same token with different permissions")
                 }
             } catch {
                 if self.errors.count < Self.messagesLimit { self.errors.append("line \(number): \(error.reason)") }
@@ -77,14 +77,14 @@ package struct TokenList: Sendable {
         let token = Self.trimmed(content[..<(options.first?.startIndex ?? content.endIndex)])
         guard token.count >= Self.tokenBytesMinimum else {
             throw LineError(
-                reason: "the token has \(token.count) bytes, and needs \(Self.tokenBytesMinimum); "
-                    + "make one with 'openssl rand -hex 16'"
+                reason: "the token has \(token.count) bytes, but needs at least \(Self.tokenBytesMinimum); generate "
+                    + "one with 'openssl rand -hex 16'"
             )
         }
         let name = comment.isEmpty ? "line \(number)" : String(decoding: comment, as: UTF8.self)
         let grant = try Self.grant(name, options.map { String(decoding: $0, as: UTF8.self) })
         if Self.words(token).count > 1 {
-            self.warn(number, "the token contains a blank; only role= and program= are options")
+            self.warn(number, "the token contains whitespace; the only options are role= and program=")
         } else if Self.words(comment).contains(where: Self.isAttribute) {
             self.warn(number, "role= and program= have no effect after '#'")
         }

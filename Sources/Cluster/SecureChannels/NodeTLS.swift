@@ -31,7 +31,7 @@ package struct NodeTLS: Sendable {
             self.openServer = try .node(isServer: true, credentials, requiresCertificate: false)
             self.client = try .node(isServer: false, credentials)
         } catch {
-            throw .failed("the TLS library refuses the node's certificate: \(error)")
+            throw .failed("the TLS library rejected the node's certificate: \(error)")
         }
     }
 
@@ -81,7 +81,7 @@ package struct JoiningTLS: Sendable {
         do {
             self.client = try .node(isServer: false, nil)
         } catch {
-            throw .failed("the TLS library can't be set up: \(error)")
+            throw .failed("the TLS library cannot be set up: \(error)")
         }
     }
 

@@ -23,21 +23,23 @@ package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
         switch self {
         case .certificate(let error): error.description
         case .otherCluster:
-            "can't join: whoever answers there belongs to another cluster than the token; check the address, or get a token "
-                + "of that cluster with 'weir cluster token'"
+            "cannot join: the node at that address belongs to a different cluster than the token; check the address, "
+                + "or get a token for that cluster with 'weir cluster token'"
         case .noCertificate:
-            "can't accept the connection: the peer shows no certificate; let it join first, with a token of 'weir cluster token'"
+            "cannot accept the connection: the peer has no certificate; join it to the cluster first, with a token "
+                + "from 'weir cluster token'"
         case .otherNode(let found, let expected):
-            "can't connect to node \(expected): \(found) answers there; check the address that node \(expected) was given"
+            "cannot connect to node \(expected): \(found) is listening at its address; check the address that node "
+                + "\(expected) was given"
         case .notTLS13:
-            "can't secure the connection: the peer doesn't speak TLS 1.3; check that address and port are those of a Weir node "
-                + "that wasn't started with --insecure"
+            "cannot secure the connection: the peer does not support TLS 1.3; check that the address and port belong "
+                + "to a Weir node that was not started with --insecure"
         case .refusedByPeer:
-            "can't talk to the peer: it refused this node's certificate; its log says why"
+            "cannot connect to the peer: it rejected this node's certificate; see the peer's log for the reason"
         case .silent:
-            "can't secure the connection: the peer said nothing for too long; check that it is a Weir node"
+            "cannot secure the connection: the TLS handshake timed out; check that the peer is a Weir node"
         case .failed(let reason):
-            "can't secure the connection: \(reason); check the network and the peer's log"
+            "cannot secure the connection: \(reason); check the network and the peer's log"
         }
     }
 

@@ -211,7 +211,7 @@ extension RaftReplica {
 
     private mutating func receiveFromLeader(_ message: RaftMessage) {
         guard self.role != .leader, self.leader == nil || self.leader == message.sender else {
-            self.halt(.inconsistent("\(message.sender) leads term \(self.term), and so does another"))
+            self.halt(.inconsistent("term \(self.term) has two leaders: \(message.sender) and another replica"))
             return
         }
         if self.role != .follower { self.becomeFollower(self.term, leader: message.sender) }

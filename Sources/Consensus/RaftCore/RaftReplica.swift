@@ -95,7 +95,7 @@ package struct RaftReplica: Sendable {
     ) {
         precondition(
             configuration.heartbeatInterval > 0 && configuration.heartbeatInterval < configuration.electionTimeout,
-            "a follower must hear several heartbeats before it campaigns"
+            "the heartbeat interval must be positive and shorter than the election timeout"
         )
         self.id = id
         self.configuration = configuration

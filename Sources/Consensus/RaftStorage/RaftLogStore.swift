@@ -253,7 +253,7 @@ package final class RaftLogStore {
     ///
     /// Hard states are durable when this returns, and entries when ``synchronize()`` returns.
     package func write(_ writes: [LogWrite]) throws(EnvironmentError) {
-        precondition(!self.isBatchOpen, "a batch begins when the one before is durable")
+        precondition(!self.isBatchOpen, "the previous batch must be durable before another starts")
         if let hardState = writes.last(where: { $0.hardState != nil })?.hardState {
             self.content.hardState = hardState
             try self.writeSlots()
@@ -291,7 +291,7 @@ package final class RaftLogStore {
 
     private func append(_ contents: [LogRecord.Content]) throws(EnvironmentError) {
         if (self.current?.end ?? .max) >= self.configuration.segmentBytes { try self.beginSegment() }
-        guard var segment = self.current else { preconditionFailure("there is a segment") }
+        guard var segment = self.current else { preconditionFailure("a segment must be open") }
         var writer = ByteWriter()
         for (offset, content) in contents.enumerated() {
             let record = LogRecord(place: self.next, content: content, isLastOfBatch: offset == contents.count - 1)
@@ -363,7 +363,7 @@ package final class RaftLogStore {
     ///
     /// Its vote and the former end of its log are kept.
     package func erase() throws(EnvironmentError) {
-        precondition(!self.isBatchOpen, "what is removed is durable")
+        precondition(!self.isBatchOpen, "the last batch must be durable before the log is erased")
         let floor = max(self.lastPosition, self.snapshot?.metadata.position ?? .zero)
         self.content.hardState.repairFloor = max(floor, self.content.hardState.repairFloor ?? .zero)
         self.content.known = KnownEnd()

@@ -18,12 +18,13 @@ package enum RaftStorageError: Error, Hashable, Sendable, CustomStringConvertibl
         switch self {
         case .disk(let error): error.description
         case .hardStateLost(let directory):
-            "can't open the Raft log in '\(directory)': neither slot of its 'state' can be read, and whom this replica voted for "
-                + "isn't known; remove the directory, and let the node join as a new one"
+            "cannot open the Raft log in '\(directory)': neither slot of its 'state' file can be read, so this "
+                + "replica's vote is unknown; remove the directory, and join the node to the cluster as a new node"
         case .notEmpty(let directory):
-            "can't begin a Raft log in '\(directory)': one is there; open it, or choose another directory"
+            "cannot create a Raft log in '\(directory)': the directory is not empty; open the existing log, or choose "
+                + "another directory"
         case .snapshotDamaged(let position, let reason):
-            "can't read the snapshot of \(position): \(reason); it is fetched again from another replica"
+            "cannot read the snapshot at \(position): \(reason); it will be fetched again from another replica"
         }
     }
 }

@@ -66,7 +66,10 @@ package struct SnapshotFile: Sendable {
 
     /// Returns `count` bytes of the state, starting at `offset`.
     package func read(at offset: Int, count: Int) throws(RaftStorageError) -> [UInt8] {
-        precondition(offset >= 0 && count >= 0 && offset + count <= self.metadata.byteCount, "a part of the state")
+        precondition(
+            offset >= 0 && count >= 0 && offset + count <= self.metadata.byteCount,
+            "the range must be within the state"
+        )
         var result: [UInt8] = []
         var chunk = offset / Self.chunkBytes
         while result.count < count {
@@ -91,7 +94,7 @@ package struct SnapshotFile: Sendable {
         let content = bytes.prefix(count)
         var reader = ByteReader(bytes.dropFirst(count))
         guard reader.read(UInt32.self) == Self.checksum(content, behind: UInt32(truncatingIfNeeded: number)) else {
-            throw .snapshotDamaged(self.metadata.position, reason: "the checksum of chunk \(number) is another one")
+            throw .snapshotDamaged(self.metadata.position, reason: "the checksum of chunk \(number) does not match")
         }
         return content
     }
@@ -180,7 +183,7 @@ extension RaftLogStore {
             throw .disk(error)
         }
         guard self.snapshot != nil else {
-            throw .snapshotDamaged(position, reason: "it was written just now, and something else is read")
+            throw .snapshotDamaged(position, reason: "the file that was just written cannot be read back")
         }
     }
 

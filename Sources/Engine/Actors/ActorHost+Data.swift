@@ -63,7 +63,7 @@ extension ActorHost {
     private func checkMayUseData(_ builtin: Builtin, at range: SourceRange) throws(EvaluationError) {
         // An invariant may only read.
         guard self.work == nil || !(self.mayAct || builtin == .get || builtin == .contains) else { return }
-        let message = "\(builtin.name) works on exact data only where an actor takes a message"
+        let message = "\(builtin.name) can use the transactional store only while an actor is handling a message"
         throw EvaluationError(.host(message: message), at: range)
     }
 
@@ -83,7 +83,7 @@ extension ActorHost {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         guard let form = DataForm(rawValue: call.name) else {
-            throw EvaluationError(.host(message: "\(call.name) can't be used inside an actor"), at: range)
+            throw EvaluationError(.host(message: "\(call.name) cannot be used inside an actor"), at: range)
         }
         let options = call.options.map { ConnectorOption(name: $0.name, value: $0.value.word) }
         let arguments = call.arguments.map(\.word)

@@ -20,7 +20,9 @@ extension ActorHost {
             in: &arena
         )
         guard message.target == .actor(itself) else {
-            let reason = "a timer with a :name must send its message to (self); let that clause send it on"
+            let reason =
+                "a timer with a :name must send its message to (self); forward the message from the clause that "
+                + "receives it"
             throw EvaluationError(.invalidArgument(operation: Builtin.sendAfter.name, reason: reason), at: range)
         }
         return .set(name: name, content: message.content, delayMilliseconds: delay)
@@ -36,7 +38,7 @@ extension ActorHost {
         guard itself.type != CompiledTasks.typeName else { throw builtin.namedTimerOutsideActor(at: range) }
         let name = try value.encodedKey(for: builtin, at: range)
         guard !value.has(.nil), name.count <= ActorLimits.timerNameBytes else {
-            let reason = "the name of a timer must not be nil, and may take at most \(ActorLimits.timerNameBytes) bytes"
+            let reason = "the name of a timer must not be nil or longer than \(ActorLimits.timerNameBytes) bytes"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return name

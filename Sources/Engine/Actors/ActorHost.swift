@@ -61,7 +61,10 @@ struct ActorHost: ~Copyable, MachineHost {
     }
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
-        throw EvaluationError(.host(message: "emit works in a job's functions only"), at: SourceRange(start: 0, end: 0))
+        throw EvaluationError(
+            .host(message: "emit can be used only in a job's functions"),
+            at: SourceRange(start: 0, end: 0)
+        )
     }
 
     mutating func next(of stream: Int, in arena: inout Arena) throws(EvaluationError) -> Value? { nil }
@@ -115,7 +118,7 @@ struct ActorHost: ~Copyable, MachineHost {
 
     private func state(of actor: Value, at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
         guard let stateOf = self.stateOf else {
-            throw EvaluationError(.host(message: "state-of works only in an invariant"), at: range)
+            throw EvaluationError(.host(message: "state-of can be used only in an invariant"), at: range)
         }
         guard let reference = ActorReference(actor), case .actor(let address) = reference.target else {
             throw EvaluationError(
@@ -149,8 +152,9 @@ struct ActorHost: ~Copyable, MachineHost {
         guard self.mayAct, builtin.isActorEffect else {
             let place =
                 self.mayAct
-                ? "inside an actor" : self.stateOf == nil ? "where the state of an actor is made" : "in an invariant"
-            throw EvaluationError(.host(message: "\(builtin.name) can't be used \(place)"), at: range)
+                ? "inside an actor"
+                : self.stateOf == nil ? "while an actor's state is being created or upgraded" : "in an invariant"
+            throw EvaluationError(.host(message: "\(builtin.name) cannot be used \(place)"), at: range)
         }
         let program = self.itself.program
         switch builtin {
@@ -208,8 +212,8 @@ struct ActorHost: ~Copyable, MachineHost {
 
     static func tooManyEffects(_ builtin: Builtin, at range: SourceRange) -> EvaluationError {
         let reason =
-            "one message may make an actor do \(ActorLimits.effects) things of \(ActorLimits.effectBytes) bytes at "
-            + "most: let it write to itself, and go on with that message"
+            "an actor may cause at most \(ActorLimits.effects) effects, totalling \(ActorLimits.effectBytes) bytes, "
+            + "per message; have it send itself a message and continue the work there"
         return EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }
 
@@ -298,7 +302,7 @@ extension ActorStep.Send {
         let constant: Constant =
             value.has(.integer) ? .integer(value.integer) : value.has(.string) ? .string(value.text.array) : .nil
         guard let delay = TimeSpan.milliseconds(of: constant), delay >= 0 else {
-            let reason = "it needs a span of time first; \(TimeSpan.advice)"
+            let reason = "the first argument must be a duration; \(TimeSpan.advice)"
             throw EvaluationError(.invalidArgument(operation: Builtin.sendAfter.name, reason: reason), at: range)
         }
         return delay

@@ -149,7 +149,7 @@ package struct ActorMachine: ~Copyable {
             let limit = self.machine.workspace.limits.memoryBytes
             let code: EvaluationError.Code =
                 error == .outOfMemory
-                ? .memoryLimit(bytes: Int64(limit)) : .host(message: "can't decode \(noun) of an actor: \(error)")
+                ? .memoryLimit(bytes: Int64(limit)) : .host(message: "cannot decode \(noun) of an actor: \(error)")
             throw EvaluationError(code, at: SourceRange(start: 0, end: 0))
         }
     }

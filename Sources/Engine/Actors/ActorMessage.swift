@@ -86,7 +86,9 @@ package struct ActorMessage: Hashable, Sendable {
         guard case .actor(let address) = target, address.program != program, content.firstUnstorable != nil else {
             return encoding
         }
-        let reason = "the message holds a function, which \(address.program) doesn't have: send a name that it knows"
+        let reason =
+            "the message contains a function, which does not exist in \(address.program); send a name that the "
+            + "receiver recognises instead"
         throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
     }
 

@@ -39,14 +39,14 @@ package struct ActorSpawn: Hashable, Sendable {
             guard key.has(.nil) else {
                 throw ActorAddress.invalid(
                     .spawnActor,
-                    "\(type.name) takes no key: each new one gets its own",
+                    "\(type.name) takes no key: a key is generated for each new actor",
                     at: range
                 )
             }
             var name = newKey()
             if !type.isDurable, let nodes {
                 guard let placed = nodes.key(name, on: self.node) else {
-                    let reason = "no node \(self.node ?? "that runs actors") is up: 'weir nodes' lists those that vote"
+                    let reason = "no node \(self.node ?? "that runs actors") is up; 'weir nodes' lists the voting nodes"
                     throw ActorAddress.invalid(.spawnActor, reason, at: range)
                 }
                 name = placed
@@ -54,7 +54,7 @@ package struct ActorSpawn: Hashable, Sendable {
             self.address = ActorAddress(program: program, type: type.name, textKey: name)
         } else {
             guard type.isDurable || self.node == nil else {
-                let reason = "\(type.name) isn't durable, and its key decides about its node: leave :node out"
+                let reason = "\(type.name) is transient, so its key determines its node; remove the :node option"
                 throw ActorAddress.invalid(.spawnActor, reason, at: range)
             }
             self.address = try ActorAddress(type, key, in: program, by: .spawnActor, at: range)
@@ -76,7 +76,7 @@ extension ActorAddress {
     ) throws(EvaluationError) {
         let type = try unsafe Self.type(arguments[0], of: types, .actorAddress, at: range)
         guard type.placement != .anywhere else {
-            let reason = "\(type.name) has no keys: keep what spawn-actor answers"
+            let reason = "\(type.name) cannot be looked up by key; keep the reference that spawn-actor returns"
             throw Self.invalid(.actorAddress, reason, at: range)
         }
         let key = unsafe arguments.count > 1 ? arguments[1] : .nil
@@ -92,7 +92,11 @@ extension ActorAddress {
     ) throws(EvaluationError) {
         guard type.placement == .keyed else {
             guard key.has(.nil) else {
-                throw Self.invalid(builtin, "\(type.name) takes no key: there is one of it", at: range)
+                throw Self.invalid(
+                    builtin,
+                    "\(type.name) takes no key: there is only one actor of this type",
+                    at: range
+                )
             }
             self.init(program: program, type: type.name)
             return
@@ -107,7 +111,8 @@ extension ActorAddress {
             throw EvaluationError(error.code(operation: builtin.name, expected: "a key"), at: range)
         }
         guard type.name.utf8.count + buffer.count < DataLimits.keyBytes else {
-            let reason = "key and type take more than \(DataLimits.keyBytes) bytes: choose a shorter key"
+            let reason =
+                "the key and type name together exceed the limit of \(DataLimits.keyBytes) bytes; choose a shorter key"
             throw Self.invalid(builtin, reason, at: range)
         }
         self.init(program: program, type: type.name, key: buffer.bytes.array)

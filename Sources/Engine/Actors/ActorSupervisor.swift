@@ -99,7 +99,7 @@ extension ActorMachine {
             machine.machine.host.begin(actor, state: .nil, at: moment, mayAct: true)
             let answer = try machine.machine.call(function, address, error)
             guard answer.isText, let verdict = FailureVerdict(rawValue: answer.text.string) else {
-                let reason = "it answers 'restart, 'stop or 'escalate, and not \(answer.typeName)"
+                let reason = "the function must return 'restart, 'stop or 'escalate, not \(answer.typeName)"
                 throw EvaluationError(.invalidArgument(operation: ActorForms.onFailure, reason: reason), at: range)
             }
             return (verdict, machine.machine.host.takeStep(isTaken: true))

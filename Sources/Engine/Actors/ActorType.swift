@@ -98,8 +98,8 @@ package struct ActorDefinition: Sendable {
         guard let initial = values["state"], let receive = values["receive"] else {
             throw CompilationError(
                 "actor-definition",
-                "the definition of the actor \(name) has no state or no receive",
-                help: "run the same weir everywhere",
+                "the definition of the actor \(name) has no state or no receive clauses",
+                help: "run the same version of weir on all nodes",
                 at: range
             )
         }

@@ -66,10 +66,10 @@ struct ReceiveClauses: Sendable {
         let fitting = named.filter { $0.parameters.count == count }
         if !fitting.isEmpty { return "its arguments do not match the patterns or the guard of \(Self.list(fitting))" }
         if isQuestion, let clause = named.first(where: { $0.parameters.count == count - 1 && !$0.replies }) {
-            return "\(clause.text) takes no reply address: send the message with !, or over HTTP without ?wait="
+            return "\(clause.text) takes no reply address; send the message with !, or over HTTP without ?wait="
         }
         if !isQuestion, let clause = named.first(where: { $0.parameters.count == count + 1 && $0.replies }) {
-            return "\(clause.text) expects a reply address: ask with ?, or over HTTP add ?wait=10s"
+            return "\(clause.text) expects a reply address; send the message with ?, or over HTTP with ?wait=10s"
         }
         let given = isQuestion ? count - 1 : count
         return "it has \(given) argument\(given == 1 ? "" : "s")\(isQuestion ? " and a reply address" : ""), "
@@ -89,6 +89,6 @@ extension ActorMachine {
         self.machine.beginRecord()
         let message = try? self.decode(NumberedReply(content)?.message ?? content, "a message")
         let detail = message.flatMap { self.actors.functions[type].clauses.explain($0) }
-        return "no clause of its receive takes it" + (detail.map { ": \($0)" } ?? "")
+        return "no receive clause matches the message" + (detail.map { ": \($0)" } ?? "")
     }
 }

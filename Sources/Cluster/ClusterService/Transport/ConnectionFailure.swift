@@ -10,7 +10,7 @@ package enum ConnectionFailure {
         switch error {
         case let error as NIOConnectionError:
             // If several addresses were tried, any one of the errors will do.
-            guard let first = error.connectionErrors.first else { return "its name can't be found" }
+            guard let first = error.connectionErrors.first else { return "the host name cannot be resolved" }
             return self.reason(first.error)
         case let error as IOError: return self.text(of: error.errnoCode)
         case let error as ChannelError: return self.text(of: error)
@@ -20,18 +20,18 @@ package enum ConnectionFailure {
 
     private static func text(of error: ChannelError) -> String {
         switch error {
-        case .connectTimeout: "it doesn't answer"
-        case .eof, .ioOnClosedChannel: "it closed the connection without an answer"
+        case .connectTimeout: "the connection timed out"
+        case .eof, .ioOnClosedChannel: "the connection was closed without a response"
         default: "\(error)"
         }
     }
 
     private static func text(of code: CInt) -> String {
         switch code {
-        case ECONNREFUSED: "nobody takes connections there"
-        case EADDRINUSE: "another process listens there"
-        case EADDRNOTAVAIL: "this machine doesn't have that address"
-        case EACCES: "this process may not listen there"
+        case ECONNREFUSED: "connection refused"
+        case EADDRINUSE: "the address is already in use"
+        case EADDRNOTAVAIL: "this machine does not have that address"
+        case EACCES: "permission denied"
         default: unsafe strerror(code).map { unsafe String(cString: $0) } ?? "error \(code)"
         }
     }

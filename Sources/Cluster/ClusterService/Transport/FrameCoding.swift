@@ -74,10 +74,10 @@ enum TransportError: Error, Hashable, CustomStringConvertible {
     var description: String {
         switch self {
         case .frameTooLong(let bytes):
-            "a message of \(bytes) bytes is more than the \(Frame.bytesLimit) that are allowed"
-        case .damaged: "the checksum of a message doesn't fit: it was damaged on its way"
+            "a message of \(bytes) bytes exceeds the limit of \(Frame.bytesLimit) bytes"
+        case .damaged: "the checksum of a message does not match: it was damaged in transit"
         case .unexpected(let what): what
-        case .early: "this node isn't a member yet"
+        case .early: "this node is not a member yet"
         case .removed(let node): "node \(node) was removed from the cluster"
         }
     }

@@ -132,7 +132,7 @@ package struct TransactionHistory: Sendable {
     }
 
     private mutating func end(_ number: Int, _ outcome: Outcome, at time: Int64) {
-        precondition(self.transactions[number].outcome == .open, "a transaction is answered once")
+        precondition(self.transactions[number].outcome == .open, "a transaction must complete only once")
         self.transactions[number].outcome = outcome
         self.transactions[number].returnedAt = time
         self.transactions[number].successor = Int32(self.transactions.count)

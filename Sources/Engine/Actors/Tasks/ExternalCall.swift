@@ -67,7 +67,7 @@ package enum CallOutcome: Sendable {
     case failure(EvaluationError.Code)
 
     package static func lostChanges(of map: String) -> EvaluationError.Code {
-        .host(message: "watch-map missed changes of \(map), because it was too slow; the client must reconnect")
+        .host(message: "watch-map fell behind and missed changes to \(map); the client must reconnect")
     }
 
     package func value(in arena: inout Arena) throws(EvaluationError.Code) -> Value {

@@ -18,7 +18,7 @@ extension TransientHost {
         if let outcome = self.takeCallOutcome() { return try self.caller.value(of: outcome, at: range, in: &arena) }
         guard self.transaction.depth == 0 || !builtin.isRefusedInTransactions, let environment = self.environment else {
             let place = self.transaction.depth > 0 ? "in a transaction" : "in a simulation"
-            throw EvaluationError(.host(message: "\(builtin.name) can't be used \(place)"), at: range)
+            throw EvaluationError(.host(message: "\(builtin.name) cannot be used \(place)"), at: range)
         }
         // A clause that runs in a brief round may be restarted, so it must not have had an effect by then.
         guard !self.world.isBrief || self.task != nil else { throw EvaluationError(.cancelled, at: range) }
@@ -127,7 +127,7 @@ extension TransientHost {
         guard name?.utf8.contains(where: { $0 < 0x20 }) != true,
             let request = self.task?.write(event: TaskContext.event(data, called: name))
         else {
-            let reason = "the name of an event must be text without line breaks"
+            let reason = "the name of an event must be a string without line breaks"
             throw EvaluationError(.invalidArgument(operation: Builtin.sendEvent.name, reason: reason), at: range)
         }
         return self.suspension(on: request, at: range)

@@ -55,7 +55,7 @@ extension TransientHost {
         guard tokens.allSatisfy({ $0.has(.string) && $0.count > 0 }) else {
             throw .invalidArgument(
                 operation: Builtin.requireToken.name,
-                reason: "a token must be a string that is not empty"
+                reason: "a token must be a non-empty string"
             )
         }
         let header = headers.entry("authorization").flatMap { $0.isText ? $0.text.array : nil } ?? []
