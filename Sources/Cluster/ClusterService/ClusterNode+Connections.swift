@@ -86,7 +86,8 @@ extension ClusterNode {
                 self.assumeIsolated { node in
                     switch result {
                     case .success(let channel):
-                        if let buffer = try? Frame.encode(hello, channel.allocator) {  // Encoding cannot fail, because a hello message is short.
+                        // Encoding cannot fail, because a hello message is short.
+                        if let buffer = try? Frame.encode(hello, channel.allocator) {
                             channel.write(buffer, promise: nil)
                         }
                         node.linkChanged(peer, isBulk: isBulk, .connected(channel))

@@ -305,7 +305,8 @@ package actor ClusterNode {
         self.hosts = [:]
         for link in [self.links, self.bulkLinks].flatMap(\.values) { link.close() }
         for listener in self.listeners { try? await listener.close() }  // The listener may already be closed.
-        try? await self.files.shutdownGracefully()  // Errors can be ignored, because the identity file is written atomically.
+        // Errors can be ignored, because the identity file is written atomically.
+        try? await self.files.shutdownGracefully()
         self.directoryLock = nil
     }
 

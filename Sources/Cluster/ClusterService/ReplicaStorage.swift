@@ -238,7 +238,8 @@ private struct StorageWorker {
         // Only one snapshot can be in progress. The leader's is newer, unless its transfer was abandoned and the log
         // has passed it.
         if let receiving, receiving.index <= metadata.position.index { self.receiving = nil }
-        guard self.receiving == nil, let writer = try? self.store.makeSnapshot() else {  // Skipping the snapshot is safe, because the log still has all entries.
+        // Skipping the snapshot is safe, because the log still has all entries.
+        guard self.receiving == nil, let writer = try? self.store.makeSnapshot() else {
             return self.report(.snapshotFailed)
         }
         self.saving = (writer, metadata, machine, 0)
