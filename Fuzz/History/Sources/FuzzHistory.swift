@@ -2,9 +2,9 @@
 import Engine
 import JobPlan
 
-/// Reads what libFuzzer comes up with as the lines of a history, and judges it.
+/// Parses the fuzzer's input as the lines of a history and checks the history.
 ///
-/// None of it may trap. What can't be read is refused by its line, and what is said of the rest is JSON.
+/// Nothing may trap. A parse error must name its line, and the result of the check must be valid JSON.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }
@@ -14,7 +14,7 @@ public func fuzzHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         do {
             try history.take(Array(line), number: index + 1)
         } catch {
-            precondition(error.line == index + 1, "an error names another line")
+            precondition(error.line == index + 1, "the error names the wrong line")
             return 0
         }
     }
@@ -23,7 +23,7 @@ public func fuzzHistory(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     unsafe answer.withUnsafeBufferPointer { buffer in
         guard let start = buffer.baseAddress else { return }
         let text = unsafe Bytes(start: start, count: buffer.count)
-        precondition((try? JSONReader.read(text, in: &arena)) != nil, "an answer isn't JSON")
+        precondition((try? JSONReader.read(text, in: &arena)) != nil, "the result is not valid JSON")
     }
     return 0
 }

@@ -1,9 +1,9 @@
 import Engine
 
-/// Reads whatever bytes libFuzzer comes up with as one JSON record, whole and field by field, and as a document.
+/// Parses the fuzzer's input as one JSON record, both whole and field by field, and as a document.
 ///
-/// None of it may trap; both must accept the same texts and find the same fields, and a document is the same wherever it is
-/// cut.
+/// Nothing may trap. Both parsers must accept the same input and find the same fields, and the document must not depend
+/// on how the input is split.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes else { return 0 }
@@ -11,7 +11,7 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let whole = cutDocument(record, pieces: [0..<count])
     precondition(
         whole == cutDocument(record, pieces: [0..<count / 3, count / 3..<count]),
-        "a piece changes a document"
+        "the document depends on how the input is split"
     )
     var readerArena = Arena(limitBytes: 64 << 20)
     var arena = Arena(limitBytes: 64 << 20)
@@ -19,14 +19,14 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     let values = UnsafeMutablePointer<Value>.allocate(capacity: 2)
     defer { unsafe values.deallocate() }
     var extractor = JSONFieldExtractor(fields: ["a", "user"])
-    // The second time the record's own keys are predicted.
+    // The second pass predicts keys from the first.
     for _ in 0..<2 {
         let actual = Result { () throws(JSONError) in
             try unsafe extractor.extract(record, into: values, arena: &arena)
         }
         switch (expected, actual) {
         case (.failure(let expected), .failure(let actual)):
-            precondition(expected == actual, "extractor and reader refuse for different reasons")
+            precondition(expected == actual, "the extractor and the reader reject the input for different reasons")
         case (.success(let value), .success(.fields)):
             precondition(value.has(.map), "only an object has fields")
             unsafe check(values[0], "a", of: value)
@@ -34,13 +34,13 @@ public func fuzzJSON(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
         case (.success(let value), .success(.value)):
             precondition(!value.has(.map), "an object has fields")
         case (.success, .failure), (.failure, .success):
-            preconditionFailure("extractor and reader disagree on what JSON is")
+            preconditionFailure("the extractor and the reader disagree on whether the input is valid")
         }
     }
     return 0
 }
 
-/// A document as lines of one value each.
+/// Converts a document to one value per line.
 private func cutDocument(_ document: Bytes, pieces: [Range<Int>]) -> [UInt8] {
     var bytes = document.array
     var cutter = JSONElementCutter()
@@ -56,14 +56,17 @@ private func check(_ value: Value, _ name: String, of record: Value) {
     for index in stride(from: 0, to: record.pairs.count, by: 2) where record.pairs[index].text.string == name {
         expected = record.pairs[index + 1]
     }
-    precondition(JSONFieldExtractor.isAbsent(value) == JSONFieldExtractor.isAbsent(expected), "a field came or went")
+    precondition(
+        JSONFieldExtractor.isAbsent(value) == JSONFieldExtractor.isAbsent(expected),
+        "the extractor and the reader disagree on whether a field is present"
+    )
     precondition(text(of: value) == text(of: expected), "extractor and reader found different values")
 }
 
 private func text(of value: Value) -> [UInt8] {
     var buffer = ByteBuffer()
     var text = ValueText()
-    // A value of JSON can always be shown.
+    // Formatting a JSON value cannot fail.
     try? text.append(value, to: &buffer)
     return buffer.bytes.array
 }

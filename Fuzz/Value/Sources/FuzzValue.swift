@@ -1,9 +1,9 @@
 import Engine
 
-/// Reads whatever bytes libFuzzer comes up with as an encoded value, as two keys to compare, and as an aggregate state.
+/// Reads the fuzzer's input as an encoded value, as two keys to compare, and as an aggregate state.
 ///
-/// None of it may trap or take memory out of proportion. What is accepted must be written again and then read as the
-/// same; a state must give results and merge.
+/// Nothing may trap or use disproportionate memory. Accepted input must round-trip, and an accepted state must produce
+/// results and merge.
 @_cdecl("LLVMFuzzerTestOneInput")
 public func fuzzValue(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     guard let bytes = unsafe bytes, count > 0 else { return 0 }
@@ -15,7 +15,9 @@ public func fuzzValue(_ bytes: UnsafePointer<UInt8>?, _ count: Int) -> CInt {
     return 0
 }
 
-/// Compares two keys: what isn't an encoding is ordered somehow.
+/// Checks that the comparison of two keys is antisymmetric.
+///
+/// Invalid encodings may compare in any order.
 private func compareKeys(_ left: Bytes, _ right: Bytes) {
     let order = ValueCodec.compareEncodedKeys(left, right)
     let reversed = ValueCodec.compareEncodedKeys(right, left)
@@ -23,22 +25,22 @@ private func compareKeys(_ left: Bytes, _ right: Bytes) {
     for key in [left, right] {
         guard (try? ValueCodec.decode(key, in: &arena, text: .borrowed)) != nil else { return }
     }
-    precondition(order.signum() == -reversed.signum(), "the order of keys depends on which is asked first")
+    precondition(order.signum() == -reversed.signum(), "the order of two keys depends on the order of the arguments")
 }
 
 private func readValue(_ bytes: Bytes) {
     var arena = Arena(limitBytes: 64 << 20)
     guard let value = try? ValueCodec.decode(bytes, in: &arena, text: .borrowed) else {
-        precondition(arena.usedBytes <= 32 * bytes.count + 1_024, "refused bytes took memory out of proportion")
+        precondition(arena.usedBytes <= 32 * bytes.count + 1_024, "rejected input used disproportionate memory")
         return
     }
     var written = ByteBuffer()
     do throws(ValueWalkError) {
         try ValueCodec.encodeNamingFunctions(value, into: &written)
     } catch {
-        preconditionFailure("what was decoded can't be encoded")
+        preconditionFailure("a decoded value cannot be encoded")
     }
-    precondition(Bytes.areEqual(written.bytes, bytes), "an encoding has two forms")
+    precondition(Bytes.areEqual(written.bytes, bytes), "a value has two encodings")
 }
 
 private func readState(_ bytes: Bytes) {
@@ -48,7 +50,7 @@ private func readState(_ bytes: Bytes) {
     var written = ByteBuffer()
     state.encode(into: &written)
     guard let again = try? AggregateState(decoding: written.bytes, in: &arena) else {
-        preconditionFailure("a state that was written can't be read")
+        preconditionFailure("a state that was written cannot be read")
     }
     state.merge(again)
     _ = (state.sum(), state.mean(), state.minimumValue(), state.maximumValue())

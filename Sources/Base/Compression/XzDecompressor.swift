@@ -1,11 +1,13 @@
 private import CLzma
 
-/// Liblzma's decoder over xz streams.
+/// A decoder for xz streams, based on liblzma.
 ///
-/// The state lives on the heap: its library keeps a pointer to it.
+/// The state is on the heap because the library keeps a pointer to it.
 @safe
 final class XzDecompressor: DecompressionMachine {
-    /// What the dictionary of a stream may take: `xz -9` makes those of 64 MiB, and a header can claim 4 GiB.
+    /// The maximum size of a stream's dictionary.
+    ///
+    /// `xz -9` uses 64 MiB, and a header can claim up to 4 GiB.
     static let memoryLimit: UInt64 = 256 << 20
 
     /// The decoder needs some memory in addition to its dictionary.
@@ -50,10 +52,13 @@ final class XzDecompressor: DecompressionMachine {
         case LZMA_MEM_ERROR: throw .outOfMemory
         case LZMA_MEMLIMIT_ERROR:
             throw unsafe .needsMemory(bytes: lzma_memusage(self.stream), limit: Self.memoryLimit)
-        case LZMA_FORMAT_ERROR: throw .corrupt(offset: offset, reason: "there is something that isn't xz")
+        case LZMA_FORMAT_ERROR: throw .corrupt(offset: offset, reason: "the data is not in xz format")
         case LZMA_OPTIONS_ERROR:
-            throw .corrupt(offset: offset + Int64(consumed), reason: "it has options that this liblzma doesn't know")
-        default: throw .corrupt(offset: offset + Int64(consumed), reason: "the data isn't what its checksum says")
+            throw .corrupt(
+                offset: offset + Int64(consumed),
+                reason: "the stream uses options that this version of liblzma does not support"
+            )
+        default: throw .corrupt(offset: offset + Int64(consumed), reason: "the data does not match its checksum")
         }
     }
 }

@@ -1,6 +1,6 @@
-/// A disk of somebody else, whose files are only read here.
+/// A disk that belongs to another owner and is only read by this process.
 package protocol ReadOnlyDisk: Disk {
-    /// Why an attempt to change something is refused.
+    /// Returns the error for an attempt to modify the disk.
     func refusal(_ attempt: String) -> EnvironmentError
 }
 
@@ -24,7 +24,11 @@ package protocol ReadOnlyFile: DiskFile {}
 
 extension ReadOnlyFile {
     private var refusal: EnvironmentError {
-        EnvironmentError("write '\(self.path)'", reason: .notPermitted, detail: "files of others are only read")
+        EnvironmentError(
+            "write '\(self.path)'",
+            reason: .notPermitted,
+            detail: "the file is read-only because it has another owner"
+        )
     }
 
     package func append(_ bytes: UnsafeRawBufferPointer) throws(EnvironmentError) { throw self.refusal }

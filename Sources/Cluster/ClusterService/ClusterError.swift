@@ -1,27 +1,37 @@
-/// Why a call to a replicated group has no result.
+/// An error from a call to a replicated group.
 package enum ClusterError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Nothing happened, as nobody leads the group that could be reached.
+    /// No leader of the group could be reached.
+    ///
+    /// The call had no effect.
     case unavailable(group: String)
-    /// It may have happened, or still happen: whoever would lead it was lost, or took too long.
+    /// The leader was lost or timed out.
+    ///
+    /// The call may have taken effect, or may still do so.
     case unknownOutcome
-    /// Nothing happened: more is under way than the limits allow.
+    /// Too many calls are in progress.
+    ///
+    /// The call had no effect.
     case overloaded
     case noSuchGroup(String)
-    /// Nothing happened: a name, a number or a size that isn't allowed.
+    /// A name, number or size is not allowed.
+    ///
+    /// The call had no effect.
     case refused(String)
-    /// The node can't begin, or go on.
+    /// The node cannot start or continue.
     case node(String)
 
     package var description: String {
         switch self {
         case .unavailable(let group):
-            "can't reach a leader of the group '\(group)': fewer than a majority of its voters answer; nothing was changed, try again"
+            "cannot reach a leader of the group '\(group)': fewer than a majority of its voters respond; nothing was "
+                + "changed, try again"
         case .unknownOutcome:
-            "can't say whether it was done: the leader was lost before it answered; read before you try again, or try again with the "
-                + "same Idempotency-Key"
+            "the outcome is unknown: the leader was lost before it replied; check the result before you retry, or "
+                + "retry with the same Idempotency-Key"
         case .overloaded:
-            "can't take more just now: too much is waiting to be replicated; nothing was changed, try again later"
-        case .noSuchGroup(let group): "can't find the group '\(group)': nothing was ever written to it"
+            "the cluster is overloaded: too many writes are waiting to be replicated; nothing was changed, try again "
+                + "later"
+        case .noSuchGroup(let group): "cannot find the group '\(group)': nothing has been written to it"
         case .refused(let what): what
         case .node(let what): what
         }

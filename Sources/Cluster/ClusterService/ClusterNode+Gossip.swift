@@ -5,7 +5,7 @@ import Credentials
 import GossipCore
 import RaftCore
 
-/// The shell of ``GossipMember``: signatures, heartbeats, and the consequences of an unreachable node.
+/// The I/O layer around ``GossipMember``, which handles signatures, heartbeats and unreachable nodes.
 extension ClusterNode {
     func startGossip() {
         var configuration = self.configuration.gossip
@@ -20,6 +20,8 @@ extension ClusterNode {
         )
     }
 
+    /// Increments and returns the stored start counter.
+    ///
     /// Returns 0 if the counter cannot be written, because a full disk must not keep the node from starting.
     private func countStart() -> UInt64 {
         let store = CredentialsStore(dataDirectory: self.configuration.directory)
@@ -43,10 +45,12 @@ extension ClusterNode {
         return self.unreachable.count > count
     }
 
-    /// - Throws: The message is malformed or has an invalid signature; the connection is closed then.
+    /// Handles a gossip message.
+    ///
+    /// Throws if the message is malformed or has an invalid signature, and the connection is then closed.
     func take(_ encoded: Weir_Cluster_GossipUpdate, from sender: ReplicaID) throws(TransportError) {
         guard let message = GossipMessage(encoded, from: sender) else {
-            throw .unexpected("node \(sender) sent gossip that can't be read")
+            throw .unexpected("node \(sender) sent a malformed gossip message")
         }
         guard self.credentials != nil else { return self.perform(self.gossip.step(.received(message))) }
         let directory = self.directory
@@ -73,10 +77,10 @@ extension ClusterNode {
         switch record.status {
         case .alive, .suspect:
             guard self.unreachable.remove(record.id) != nil else { return }
-            self.log("node \(record.id) answers again")
+            self.log("node \(record.id) is reachable again")
         case .unreachable, .left:
             guard self.unreachable.insert(record.id).inserted else { return }
-            self.log("node \(record.id) doesn't answer")
+            self.log("node \(record.id) is unreachable")
         }
         self.tellMembers()
     }
@@ -88,7 +92,7 @@ extension ClusterNode {
         let statuses: [MemberRecord.Status] = [.suspect, .unreachable]
         metrics.add(
             "gossip_suspicions_total",
-            "Times that another node became suspect or unreachable.",
+            "The number of times that another node became suspect or unreachable.",
             .counter,
             statuses.map { ("status=\"\($0)\"", self.statusChangeCounts[$0] ?? 0) }
         )

@@ -10,19 +10,20 @@ import Platform
 import RaftCore
 import SecureChannels
 
-/// How a node becomes a member.
+/// Joining or founding a cluster.
 extension ClusterNode {
     static let protocolVersion: UInt32 = 2
     private static let joinPauseMilliseconds: Int64 = 500
     private static let firstNode = ReplicaID(node: 1)
 
-    /// Finds out who this is, and says what the metadata group begins with here.
+    /// Loads or establishes this node's identity, and returns the initial state of its metadata replica.
     func identify() async throws(ClusterError) -> RecoveredState {
         let file = IdentityFile(disk: self.disk, directory: self.configuration.directory)
         if let known = try file.read() { self.identity = known }
         guard !self.identity.hasLeft else {
             throw .node(
-                "can't start: this node was removed from its cluster; start it with an empty --data directory to join as a new node"
+                "cannot start: this node was removed from its cluster; start it with an empty --data directory to join "
+                    + "as a new node"
             )
         }
         if self.identity.hasID {
@@ -41,7 +42,7 @@ extension ClusterNode {
                 try await self.join()
             } catch {
                 guard self.configuration.foundsUnlessAdmitted, !self.hasFoundMember else { throw error }
-                self.log("no other node belongs to a cluster: this one founds it")
+                self.log("no other node belongs to a cluster yet, so this node is creating one")
                 self.found()
             }
         }
@@ -49,26 +50,28 @@ extension ClusterNode {
         return self.foundingState
     }
 
-    /// Without its metadata, the first node would found a second cluster, and any other forget whom it voted for.
+    /// Checks that the metadata still exists.
+    ///
+    /// Without it, the first node would found a second cluster, and any other node would forget its votes.
     private func checkMetadataIsThere() throws(ClusterError) {
         let directory = self.configuration.directory
         let names: [String]
         do { names = try self.disk.list(directory) } catch { throw .node("\(error)") }
-        // The groups' folder is made when the metadata is there.
+        // The groups folder is created only after the metadata exists.
         guard names.contains(Self.groupsFolder), !names.contains(Self.metadataFolder) else { return }
         throw .node(
-            "can't start: '\(directory)/\(Self.metadataFolder)' is gone, and with it what this node promised the others; "
-                + "restore it, or start with an empty --data directory to join as a new node"
+            "cannot start: '\(directory)/\(Self.metadataFolder)' is missing, so this node has lost its votes and "
+                + "acknowledged writes; restore it, or start with an empty --data directory to join as a new node"
         )
     }
 
-    /// A wrong directory looks like a new one: who mistyped it learns that this node is alone.
+    /// Logs that a new cluster is being created, because a mistyped data directory looks like a new one.
     private func tellOfFounding() {
         let directory = self.configuration.directory
         let own = [IdentityFile.name, Self.groupsFolder, "credentials", "lock"]
         let others = ((try? self.disk.list(directory)) ?? []).filter { !own.contains($0) }
-        let files = others.first.map { "; other files are there, such as '\($0)'" } ?? ""
-        self.log("no node has used '\(directory)' before: this one founds a cluster of its own there\(files)")
+        let files = others.first.map { "; the directory contains other files, such as '\($0)'" } ?? ""
+        self.log("no node has used '\(directory)' before, so this node is creating a new cluster there\(files)")
     }
 
     private func found() {
@@ -77,9 +80,10 @@ extension ClusterNode {
         self.identity.id = Weir_Cluster_NodeID(Self.firstNode)
     }
 
-    /// What the metadata group begins with here: the first node founds it, everybody else gets it from others.
+    /// The initial state of this node's metadata replica.
     ///
-    /// The first node is in the directory before anybody can ask to join.
+    /// The first node founds the group, and all other nodes start empty and receive the log. The first node is in the
+    /// directory before any other can ask to join.
     private var foundingState: RecoveredState {
         guard ReplicaID(self.identity.id) == Self.firstNode,
             let birth = IdempotencyKey(bytes: Array(self.identity.birth))
@@ -110,7 +114,7 @@ extension ClusterNode {
         request.labels = self.ownLabels.description
         let key = try self.prepareJoining(&request)
         let seeds = self.configuration.seeds.filter { $0 != self.address }
-        var failure = "there is no other than itself"
+        var failure = "the only address given is this node's own"
         let end = self.now + self.configuration.joiningTime
         while true {
             for seed in seeds {
@@ -125,10 +129,10 @@ extension ClusterNode {
             }
             guard self.now < end, !self.isStopped else { break }
             let pause = self.loop.scheduleTask(in: .milliseconds(Self.joinPauseMilliseconds)) {}
-            try? await pause.futureResult.get()  // only fails at shutdown
+            try? await pause.futureResult.get()  // This fails only at shutdown.
         }
         let names = self.configuration.seeds.map(\.description).joined(separator: " or ")
-        throw .node("can't join the cluster of the node at \(names): \(failure)")
+        throw .node("cannot join the cluster of the node at \(names): \(failure)")
     }
 
     private func become(_ answer: Weir_Cluster_JoinAnswer, _ key: PrivateKey?) throws(ClusterError) {
@@ -139,14 +143,14 @@ extension ClusterNode {
         self.identity.nodes = answer.nodes
     }
 
-    /// Opens a connection, asks, and waits for the answer.
+    /// Connects to a member, sends a join request and waits for the reply.
     private func ask(
         _ member: NodeAddress,
         _ request: Weir_Cluster_JoinRequest
     ) async throws -> Weir_Cluster_JoinAnswer {
         let promise = self.loop.makePromise(of: Weir_Cluster_JoinAnswer.self)
         let timeout = self.loop.scheduleTask(in: .milliseconds(self.configuration.callTimeout + 1_000)) {
-            promise.fail(TransportError.unexpected("it doesn't answer"))
+            promise.fail(TransportError.unexpected("the node did not respond"))
         }
         defer { timeout.cancel() }
         let channel: any Channel
@@ -171,24 +175,24 @@ extension ClusterNode {
         return try await promise.futureResult.get()
     }
 
-    /// Whether this machine has an address, and nobody listens there.
+    /// Returns whether an address belongs to this machine and is not in use.
     package static func canListen(on address: NodeAddress) async -> Bool {
         let group = MultiThreadedEventLoopGroup.singleton
         let bound = try? await ServerBootstrap(group: group)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .bind(host: address.host, port: address.port).get()
         guard let bound else { return false }
-        try? await bound.close()  // it was open
+        try? await bound.close()  // Closing an open listener cannot fail.
         return true
     }
 
-    /// Answers a newcomer once the voters have taken it in.
+    /// Handles a join request, and replies once the voters have admitted the node or it has been rejected.
     func admit(_ request: Weir_Cluster_JoinRequest, answering channel: any Channel) async {
         var answer = Weir_Cluster_JoinAnswer()
-        // Says, also with a refusal, whether there is a cluster to join.
+        // A rejection also reports whether there is a cluster to join.
         answer.cluster = self.identity.cluster
         do {
-            guard self.identity.hasID else { throw ClusterError.refused("it doesn't belong to a cluster yet") }
+            guard self.identity.hasID else { throw ClusterError.refused("it does not belong to a cluster yet") }
             try await self.checkToken(request)
             let id = try await self.admit(request)
             try await self.certify(id, request, &answer)
@@ -212,23 +216,24 @@ extension ClusterNode {
     private func admit(_ request: Weir_Cluster_JoinRequest) async throws(ClusterError) -> ReplicaID {
         guard request.version == Self.protocolVersion else {
             throw .refused(
-                "it speaks version \(request.version) of the protocol, and this node \(Self.protocolVersion)"
+                "the joining node uses protocol version \(request.version), but the cluster uses version "
+                    + "\(Self.protocolVersion)"
             )
         }
         let names = [request.clusterName, self.identity.clusterName]
         guard names.contains("") || names[0] == names[1] else {
-            throw .refused("the cluster is called '\(names[1])', and the newcomer asked for '\(names[0])'")
+            throw .refused("the cluster is named '\(names[1])', but the joining node expects '\(names[0])'")
         }
         guard let birth = IdempotencyKey(bytes: Array(request.birth)), NodeAddress(request.address) != nil,
             request.httpAddress.utf8.count <= ClusterDirectory.textBytesLimit
-        else { throw .refused("its request isn't complete") }
+        else { throw .refused("the join request is incomplete") }
         let id = try await self.takeIn(request, as: birth)
-        self.log("node \(id) joins from \(request.address)")
+        self.log("node \(id) is joining from \(request.address)")
         return id
     }
 }
 
-/// The newcomer's end of the connection on which it asks to join.
+/// The joining node's handler for the connection on which it sends its join request.
 private final class JoiningConnection: ChannelInboundHandler {
     typealias InboundIn = Weir_Cluster_ClusterMessage
 
@@ -247,7 +252,8 @@ private final class JoiningConnection: ChannelInboundHandler {
         context.fireChannelActive()
     }
 
-    /// The secret of a token goes to nobody who hasn't proven to be the cluster that it is for.
+    /// Sends the request once the peer has proved that it belongs to the token's cluster, so that no other peer sees
+    /// the secret.
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if event is AuthenticatedPeer { self.ask(context) }
         context.fireUserInboundEventTriggered(event)
@@ -276,8 +282,9 @@ private final class JoiningConnection: ChannelInboundHandler {
         self.promise.fail(
             TransportError.unexpected(
                 self.isSecure
-                    ? "the node closed the connection without an answer"
-                    : "the node closed the connection; if its cluster is secured, join with a --token of 'weir cluster token'"
+                    ? "the node closed the connection without replying"
+                    : "the node closed the connection; if its cluster is secured, join with --token and a token from "
+                        + "'weir cluster token'"
             )
         )
     }

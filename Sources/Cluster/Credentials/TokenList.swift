@@ -1,5 +1,7 @@
-/// What the holder of an HTTP token may do.
+/// The permissions of the holder of an HTTP token.
 package struct TokenGrant: Hashable, Sendable {
+    /// An access level.
+    ///
     /// Each role includes those before it.
     package enum Role: String, CaseIterable, Sendable {
         case read, write, admin
@@ -11,7 +13,7 @@ package struct TokenGrant: Hashable, Sendable {
     package let name: String
     package let role: Role
 
-    /// The only program that it has access to; nil if it is not limited.
+    /// The only program that the token can access, or nil if it is not restricted to one.
     package let program: String?
 }
 
@@ -22,19 +24,21 @@ package struct TokenGrant: Hashable, Sendable {
 package struct TokenList: Sendable {
     private struct LineError: Error { let reason: String }
 
-    /// Digests are compared, so that the time of a lookup reveals nothing about a token.
+    /// The grants by token digest.
+    ///
+    /// Comparing digests keeps the lookup time from revealing anything about a token.
     private var grants: [Digest: TokenGrant] = [:]
 
-    /// The lines that are invalid; their tokens are not accepted.
+    /// The errors for invalid lines, whose tokens are not accepted.
     package private(set) var errors: [String] = []
 
-    /// The lines that are valid, but probably grant more than their author intended.
+    /// The warnings for lines that are valid but probably grant more than their author intended.
     package private(set) var warnings: [String] = []
 
     package static let fileBytesLimit = 1 << 20
     private static let tokenBytesMinimum = 16
 
-    /// Further errors and warnings are omitted.
+    /// The maximum number of errors, and of warnings, that are kept.
     private static let messagesLimit = 10
     private static let blanks = Array(" \t\r".utf8)
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
@@ -54,7 +58,7 @@ package struct TokenList: Sendable {
                     other.role != grant.role || other.program != grant.program
                 {
                     conflicting.insert(token)
-                    throw LineError(reason: "an earlier line has the same token with other rights")
+                    throw LineError(reason: "an earlier line has the same token with different permissions")
                 }
             } catch {
                 if self.errors.count < Self.messagesLimit { self.errors.append("line \(number): \(error.reason)") }
@@ -73,14 +77,14 @@ package struct TokenList: Sendable {
         let token = Self.trimmed(content[..<(options.first?.startIndex ?? content.endIndex)])
         guard token.count >= Self.tokenBytesMinimum else {
             throw LineError(
-                reason: "the token has \(token.count) bytes, and needs \(Self.tokenBytesMinimum); "
-                    + "make one with 'openssl rand -hex 16'"
+                reason: "the token has \(token.count) bytes, but needs at least \(Self.tokenBytesMinimum); generate "
+                    + "one with 'openssl rand -hex 16'"
             )
         }
         let name = comment.isEmpty ? "line \(number)" : String(decoding: comment, as: UTF8.self)
         let grant = try Self.grant(name, options.map { String(decoding: $0, as: UTF8.self) })
         if Self.words(token).count > 1 {
-            self.warn(number, "the token contains a blank; only role= and program= are options")
+            self.warn(number, "the token contains whitespace; the only options are role= and program=")
         } else if Self.words(comment).contains(where: Self.isAttribute) {
             self.warn(number, "role= and program= have no effect after '#'")
         }

@@ -1,27 +1,30 @@
 package import CoreTypes
 package import Environment
 
-/// Why a replica can't use its storage.
+/// An error in a replica's storage.
 package enum RaftStorageError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The disk refused; what was written last may be there or not, and the store must be opened again.
+    /// A disk operation failed.
+    ///
+    /// The last write may or may not be stored, and the store must be reopened.
     case disk(EnvironmentError)
-    /// There is nothing to start from: what was voted isn't known.
+    /// The hard state cannot be read, so the replica's vote is unknown and it cannot start.
     case hardStateLost(directory: String)
-    /// Made by something else, or by a later version.
+    /// The directory contains files from another program or from a newer version.
     case notEmpty(directory: String)
-    /// A file is as long as it should be, and not what was written.
+    /// A snapshot file has the expected length but the wrong contents.
     case snapshotDamaged(LogPosition, reason: String)
 
     package var description: String {
         switch self {
         case .disk(let error): error.description
         case .hardStateLost(let directory):
-            "can't open the Raft log in '\(directory)': neither slot of its 'state' can be read, and whom this replica voted for "
-                + "isn't known; remove the directory, and let the node join as a new one"
+            "cannot open the Raft log in '\(directory)': neither slot of its 'state' file can be read, so this "
+                + "replica's vote is unknown; remove the directory, and join the node to the cluster as a new node"
         case .notEmpty(let directory):
-            "can't begin a Raft log in '\(directory)': one is there; open it, or choose another directory"
+            "cannot create a Raft log in '\(directory)': the directory is not empty; open the existing log, or choose "
+                + "another directory"
         case .snapshotDamaged(let position, let reason):
-            "can't read the snapshot of \(position): \(reason); it is fetched again from another replica"
+            "cannot read the snapshot at \(position): \(reason); it will be fetched again from another replica"
         }
     }
 }

@@ -17,7 +17,7 @@ struct ReceiveClauses: Sendable {
 
     private var clauses: [Clause] = []
 
-    /// An explanation lists at most this many clauses.
+    /// The maximum number of clauses that an explanation lists.
     private static let listedLimit = 12
 
     init() {}
@@ -46,7 +46,7 @@ struct ReceiveClauses: Sendable {
         }
     }
 
-    /// Says what is wrong with a message that matched no clause; nil if no clause names a message.
+    /// Returns an explanation of why a message matched no clause, or nil if no clause names a message.
     func explain(_ message: Value) -> String? {
         guard !self.clauses.isEmpty else { return nil }
         let head = message.has(.list) && message.count > 0 ? message.elements[0] : Value.nil
@@ -66,10 +66,10 @@ struct ReceiveClauses: Sendable {
         let fitting = named.filter { $0.parameters.count == count }
         if !fitting.isEmpty { return "its arguments do not match the patterns or the guard of \(Self.list(fitting))" }
         if isQuestion, let clause = named.first(where: { $0.parameters.count == count - 1 && !$0.replies }) {
-            return "\(clause.text) takes no reply address: send the message with !, or over HTTP without ?wait="
+            return "\(clause.text) takes no reply address; send the message with !, or over HTTP without ?wait="
         }
         if !isQuestion, let clause = named.first(where: { $0.parameters.count == count + 1 && $0.replies }) {
-            return "\(clause.text) expects a reply address: ask with ?, or over HTTP add ?wait=10s"
+            return "\(clause.text) expects a reply address; send the message with ?, or over HTTP with ?wait=10s"
         }
         let given = isQuestion ? count - 1 : count
         return "it has \(given) argument\(given == 1 ? "" : "s")\(isQuestion ? " and a reply address" : ""), "
@@ -84,11 +84,11 @@ struct ReceiveClauses: Sendable {
 }
 
 extension ActorMachine {
-    /// Returns the reason for which an actor of a type refuses a message that matched no clause.
+    /// Returns the reason why an actor of a type rejected a message that matched no clause.
     package mutating func explainUnmatched(_ content: [UInt8], of type: Int) -> String {
         self.machine.beginRecord()
         let message = try? self.decode(NumberedReply(content)?.message ?? content, "a message")
         let detail = message.flatMap { self.actors.functions[type].clauses.explain($0) }
-        return "no clause of its receive takes it" + (detail.map { ": \($0)" } ?? "")
+        return "no receive clause matches the message" + (detail.map { ": \($0)" } ?? "")
     }
 }
