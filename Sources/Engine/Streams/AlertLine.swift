@@ -1,19 +1,19 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// What `alert` writes, whichever stage it is called in.
+/// The JSON line that `alert` writes, which has the same format in every stage.
 enum AlertLine {
-    /// Appends one JSON line: `time`, `job`, what `subject` appends as further fields, `arguments`.
+    /// Appends one JSON line with the fields `time` and `job`, any fields from `subject`, and `arguments`.
     ///
     /// - Parameters:
-    ///   - arguments: Those of the call.
-    ///   - time: Milliseconds since 1970, as the line tells it.
+    ///   - arguments: The arguments of the `alert` call.
+    ///   - time: The value of the `time` field, in milliseconds since 1970.
     ///   - job: The name of the job.
-    ///   - timestamp: The event time of the record for the sink.
-    ///   - range: The call.
-    ///   - block: Where the line goes; nothing is appended where anything can't be written.
-    ///   - subject: Appends fields, each with the comma before it.
-    /// - Throws: A value can't be written.
+    ///   - timestamp: The event time of the record that is passed to the sink.
+    ///   - range: The source location of the call.
+    ///   - block: The destination of the line. Nothing is appended if an error occurs.
+    ///   - subject: A closure that appends further fields, each preceded by a comma.
+    /// - Throws: An error if a value cannot be written as JSON.
     static func append(
         _ arguments: [Value],
         time: Int64,

@@ -1,18 +1,20 @@
 internal import WireFormat
 
-/// Elements that were on their way to a subtask when a checkpoint overtook them: a chunk each, in the order of their channels.
+/// The checkpoint format for in-flight elements that a barrier overtook on their way to a subtask.
 ///
-/// | bytes | what, little endian                                                       |
+/// Each element is stored as one chunk, in channel order.
+///
+/// | bytes | field, little-endian                                                       |
 /// | ----: | -------------------------------------------------------------------------- |
 /// |  4, 4 | ``ChannelSnapshot/magic``, ``ChannelSnapshot/version``                     |
-/// |     4 | the channel: which subtask of the stage before sent it                     |
-/// |     1 | 1 states of a slice, 2 single records, 3 watermark, 4 idle, 5 tick         |
-/// |     8 | start of the slice, watermark, or what the clock said; otherwise 0         |
+/// |     4 | the channel, which is the index of the upstream subtask                    |
+/// |     1 | 1 states of a slice, 2 individual records, 3 watermark, 4 idle, 5 tick     |
+/// |     8 | the slice start, watermark or clock time; otherwise 0                      |
 /// |     – | the rows of a ``RecordBatch``                                              |
 ///
-/// Source: Chandy and Lamport, "Distributed snapshots", 1985: the state of a channel is what lies between two barriers.
+/// Source: Chandy and Lamport, "Distributed snapshots", 1985, where a channel's state is the data between two barriers.
 package enum ChannelSnapshot {
-    /// `WCHN`, little endian.
+    /// The bytes `WCHN` as a little-endian integer.
     static let magic: UInt32 = 0x4E48_4357
     static let version: UInt32 = 1
 
@@ -24,7 +26,9 @@ package enum ChannelSnapshot {
         static let tick: UInt8 = 5
     }
 
-    /// The chunks of an element; none for a barrier or an end, which aren't kept.
+    /// Returns the chunks of an element.
+    ///
+    /// Barriers and end markers are not stored and have none.
     package static func chunks(of element: StreamElement, channel: Int) -> [[UInt8]] {
         guard case .tables(let tables) = element else {
             return self.chunk(of: element, channel: channel).map { [$0] } ?? []
@@ -32,7 +36,7 @@ package enum ChannelSnapshot {
         return tables.elements.flatMap { self.chunks(of: $0, channel: channel) }
     }
 
-    /// The chunk of an element that has one at most.
+    /// Returns the chunk of an element that has at most one.
     static func chunk(of element: StreamElement, channel: Int) -> [UInt8]? {
         switch element {
         case .slice(let start, let batch): self.chunk(channel, Kind.slice, start, self.rows(of: batch, from: 0))
@@ -44,7 +48,7 @@ package enum ChannelSnapshot {
         }
     }
 
-    /// The chunk of the single records of a batch that begin at an offset.
+    /// Returns the chunk for the individual records of a batch, starting at an offset.
     static func chunk(ofRecords batch: RecordBatch, from offset: Int, channel: Int) -> [UInt8] {
         self.chunk(channel, Kind.timed, 0, self.rows(of: batch, from: offset))
     }
@@ -65,7 +69,9 @@ package enum ChannelSnapshot {
         return buffer.bytes.array
     }
 
-    /// - Throws: The bytes aren't a chunk, or of a channel behind `channelCount`.
+    /// Decodes a chunk.
+    ///
+    /// Throws if it is malformed or its channel is not below `channelCount`.
     package static func element(
         _ chunk: [UInt8],
         channelCount: Int
@@ -100,7 +106,7 @@ package enum ChannelSnapshot {
         }
     }
 
-    /// The rows of a batch, of which each is looked at before it is copied.
+    /// Reads the rows of a batch, validating each one before it is copied.
     private static func batch(_ reader: inout StateReader) throws -> RecordBatch {
         let batch = RecordBatch(form: .states, capacity: max(reader.remainingCount, RecordBatch.headerBytes))
         while reader.remainingCount > 0 {

@@ -2,13 +2,13 @@ package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The keyed stage of a stream as its subtasks run it.
+/// The keyed stage that the subtasks of a stream run.
 package typealias KeyedStage = ProcessStage<TieredStateStore>
 
-/// A stage of a plan, compiled.
+/// A compiled stage of a stream plan.
 struct CompiledStage: Sendable {
     let operation: ProcessOperation
-    /// What becomes of the records that it hands on.
+    /// The function that is applied to the stage's output records.
     let map: FunctionIndex
     let probe: ProbeFunctions
 
@@ -45,7 +45,7 @@ struct CompiledStage: Sendable {
 }
 
 extension Closure {
-    /// The same `on-timer` with two parameters: the time, and the timer's name, which it may ignore.
+    /// This `on-timer` function adapted to take two parameters: the time and the timer's name, which it may ignore.
     fileprivate var takingTimerName: Closure {
         guard self.lambda.parameters.count == 1 else { return self }
         return self.addingUnusedParameter(named: "name")
@@ -53,7 +53,7 @@ extension Closure {
 }
 
 extension ProcessOperation {
-    /// Whether what it keeps is ever dropped for its age.
+    /// Whether the operation's state expires.
     fileprivate var expires: Bool {
         switch self {
         case .pass, .process(_, _, nil): false
@@ -61,7 +61,7 @@ extension ProcessOperation {
         }
     }
 
-    /// Whether it keeps anything of keys.
+    /// Whether the operation has keyed state.
     var keepsState: Bool {
         if case .pass = self { return false }
         return true
@@ -74,10 +74,10 @@ extension ProcessOperation {
 }
 
 extension CompiledStream {
-    /// Stages behind the one that reads: keyed ones, then that of the window if there is one.
+    /// The number of stages after the source stage: the keyed stages, plus the window stage if there is one.
     package var stageCount: Int { self.stages.count + (self.windows == nil ? 0 : 1) }
 
-    /// Whether a stage keeps states of keys, or windows that keys have for themselves.
+    /// Whether any stage has keyed state or per-key windows.
     package var keepsKeys: Bool {
         let hasOwnWindows =
             switch self.windows?.kind {
@@ -87,23 +87,25 @@ extension CompiledStream {
         return hasOwnWindows || self.stages.contains { $0.operation.keepsState }
     }
 
-    /// Whether records come by key to a stage; otherwise each subtask feeds the one of its own number.
+    /// Returns whether a stage's input is partitioned by key.
+    ///
+    /// Otherwise each upstream subtask feeds the subtask with the same index.
     package func isKeyed(_ stage: Int) -> Bool { stage >= self.plan.stages.count || self.plan.stages[stage].isKeyed }
 
-    /// What a stage is called in checkpoints; nil where it keeps nothing.
+    /// Returns the ID of a stage in checkpoints, or nil if the stage is stateless.
     package func operatorID(of stage: Int) -> String? {
         stage < self.plan.stages.count ? self.plan.stages[stage].operatorID : Self.windowOperatorID
     }
 
-    /// What is on its way to a stage is called in checkpoints that overtake it.
+    /// Returns the ID under which unaligned checkpoints store the in-flight input of a stage.
     package func channelsID(before stage: Int) -> String {
         "\(Self.channelsPrefix)\(stage + 1)/\(self.operatorID(of: stage) ?? "records")"
     }
 
-    /// How names begin that ``channelsID(before:)`` gives.
+    /// The prefix of the IDs that ``channelsID(before:)`` returns.
     package static let channelsPrefix = "channels/"
 
-    /// Whether the functions of a keyed stage may alert.
+    /// Returns whether the functions of a keyed stage may call `alert`.
     package func alerts(in stage: Int) -> Bool {
         switch self.plan.stages[stage].operation {
         case .process, .join: true
@@ -111,7 +113,7 @@ extension CompiledStream {
         }
     }
 
-    /// The shapes of keyed stages, by what they are called.
+    /// The state shapes of the keyed stages, by operator ID.
     var stageShapes: [String: String] {
         var shapes: [String: String] = [:]
         for stage in self.plan.stages {
@@ -120,8 +122,10 @@ extension CompiledStream {
         return shapes
     }
 
-    /// A keyed stage; `form` is how the sink wants records, and `cold` where states go that don't fit in memory: without
-    /// it they stay there.
+    /// Creates a keyed stage.
+    ///
+    /// `form` is the record form that the sink expects. `cold` receives state that does not fit in memory; if it is
+    /// nil, all state stays in memory.
     package func makeKeyedStage(
         _ stage: Int,
         subtask: Int,
@@ -160,7 +164,9 @@ extension CompiledStream {
         )
     }
 
-    /// What feeds the stage behind a keyed one, whose dead letters it adds to.
+    /// Creates the map stage that follows a keyed stage and feeds the next one.
+    ///
+    /// It shares the keyed stage's dead letters.
     package func makeMapStage(
         behind stage: Int,
         tables: [LookupTable] = [],
@@ -187,7 +193,9 @@ extension CompiledStream {
         return map
     }
 
-    /// The end of a stream without a window, which adds to the dead letters of the keyed stage before it.
+    /// Creates the last stage of a stream without a window.
+    ///
+    /// It shares the dead letters of the preceding keyed stage.
     package func makeSinkStage(
         form: OutputForm,
         tables: [LookupTable] = [],
@@ -218,7 +226,7 @@ extension CompiledStream {
 }
 
 extension StreamWindows {
-    /// For records that go to a keyed stage one by one.
+    /// The configuration for records that are sent to a keyed stage individually.
     static let records = StreamWindows(recordsOf: .values)
 
     private init(recordsOf layout: WindowLayout) {

@@ -3,21 +3,21 @@ package import FluentSyntax
 internal import CoreTypes
 package import JobPlan
 
-/// A stream's plan whose functions are compiled: makes the stages that its subtasks run.
+/// A stream plan with compiled functions, which creates the stages that its subtasks run.
 ///
-/// Isolation: immutable; any thread may make stages.
+/// Isolation: immutable; any thread may create stages.
 package final class CompiledStream: Sendable {
     package let plan: StreamPlan
 
-    /// Subtasks of each stage.
+    /// The number of subtasks in each stage.
     package let parallelism: Int
     let program: CompiledProgram
     private let functions: StreamFunctions
 
-    /// The stages between the one that reads and the window, or the sink.
+    /// The stages between the source stage and the window or sink.
     let stages: [CompiledStage]
 
-    /// Nil where there is no window.
+    /// The function that is called for each window, or nil if the stream has no window.
     private let call: WindowCall?
     private let template: RecordTemplate?
     package let windows: StreamWindows?
@@ -25,22 +25,24 @@ package final class CompiledStream: Sendable {
     private let memoryBytes: Int64
     private let tableBytes: Int64?
 
-    /// What is known of the order of times in what it reads.
+    /// The assumed ordering of event times in the input.
     package let order: TimeOrder
     package let routing: Routing
 
-    /// Key groups of a stream's life: its state moves by them.
+    /// The number of key groups, which are the units of state redistribution.
+    ///
+    /// It is fixed for the lifetime of a stream.
     package static let keyGroupCount = 128
 
     /// Compiles the functions of a plan.
     ///
-    /// The parallelism is 1…``keyGroupCount``; `memoryBytes` is what all tables together should take at most, and
-    /// `outOfOrdernessBound` what the source is known for, in milliseconds: `order`, where there is one, and the definition's
-    /// own go before it;
-    /// `tableBytes`, where there is one, is what the windows or keys of a subtask take before they go to disk. Without
-    /// `kernelsEnabled` the machine runs every function.
+    /// `parallelism` must be in 1…``keyGroupCount``. `memoryBytes` is the memory budget for all tables together.
+    /// `outOfOrdernessBound` is the source's default bound in milliseconds; `order` and the bound in the stream's
+    /// definition take precedence over it. `tableBytes`, if set, is the size that a subtask's windows or keyed state
+    /// may
+    /// reach before they spill to disk. If `kernelsEnabled` is false, the virtual machine runs every function.
     ///
-    /// - Throws: A function can't be compiled.
+    /// - Throws: An error if a function cannot be compiled.
     package init(
         _ plan: StreamPlan,
         parallelism: Int,
@@ -103,15 +105,15 @@ package final class CompiledStream: Sendable {
         Routing(keyGroupCount: self.keyGroupCount, partitionCount: parallelism, subtaskCount: parallelism)
     }
 
-    /// Of the largest record, with its key.
+    /// The maximum size of a record, including its key.
     package var recordBytesLimit: Int { self.limits.memoryBytes }
 
     package var warnings: DataWarnings? { self.limits.warnings }
 
-    /// What its program calls it.
+    /// The name of the stream in its program.
     package var name: String { self.plan.definition.name }
 
-    /// How a source of files must cut what it delivers.
+    /// The framing that a file source must use to divide its input.
     package var framing: Framing {
         switch self.plan.decode.format {
         case .text, .json: .lines(lengthLimit: CompiledJob.lineBytesLimit)
@@ -120,40 +122,42 @@ package final class CompiledStream: Sendable {
         }
     }
 
-    /// A source of files as the stream reads it.
+    /// Adapts a file source to the stream's input format.
     package func recordSource(_ source: any Source) -> any Source {
         guard case .json = self.plan.decode.format else { return source }
         return JSONDocumentSource(source, use: RecordUse(self.plan.map.whole))
     }
 
-    /// What its sink is handed.
+    /// The kind of content that the stream passes to its sink.
     package var sinkContent: SinkContent { PairFormatter(format: self.plan.definition.settings.sinkFormat).content }
 
-    /// The tables that its functions look up, in the order of their numbers.
+    /// The lookup tables that the stream's functions use, in index order.
     package var tables: [ConnectorCall] { self.program.tables }
 
-    /// What each of them may take where it doesn't say: a quarter of all.
+    /// The default size limit of each lookup table, which is a quarter of the memory budget.
     package var tableBytesLimit: Int64 { self.memoryBytes / 4 }
 
-    /// How records are written to a side output.
+    /// Returns the kind of content that is passed to the sink of a side output.
     package func sideContent(_ side: SideOutput) -> SinkContent { PairFormatter(format: side.format).content }
 
-    /// Milliseconds of silence after which a split no longer holds time back.
+    /// The number of milliseconds without records after which a split is idle and no longer holds back the watermark.
     package var idleAfter: Int64 { self.plan.definition.settings.idleAfter }
 
-    /// Milliseconds by which a split may be ahead of the one that is furthest behind; nil: any.
+    /// The number of milliseconds by which a split may be ahead of the slowest split, or nil for no limit.
     package var driftLimit: Int64? { self.plan.definition.settings.driftLimit }
 
-    /// Milliseconds by which a record may be ahead of the clock and still move event time.
+    /// The number of milliseconds by which a record may be ahead of the wall clock and still advance event time.
     package var futureLimit: Int64 { self.plan.definition.settings.futureLimit }
 
-    /// Milliseconds between two firings of windows before their end; nil: there are none.
+    /// The interval in milliseconds between early firings of windows, or nil if there are no early firings.
     package var earlyMilliseconds: Int64? { self.plan.definition.settings.trigger.earlyMilliseconds }
 
-    /// What the operator that keeps windows is called in checkpoints.
+    /// The ID of the window operator in checkpoints.
     package static let windowOperatorID = StreamDefinition.windowOperatorID
 
-    /// For each operator with state what that state means: equal texts, and no others, can read each other's.
+    /// A description of each stateful operator's state.
+    ///
+    /// Two states are compatible exactly if their descriptions are equal.
     package var operatorShapes: [String: String] {
         var shapes = self.stageShapes
         guard let windows = self.windows else { return shapes }
@@ -180,16 +184,18 @@ package final class CompiledStream: Sendable {
         }
     }
 
-    /// Where a stage puts the lines of what it leaves out; nil where there is no dead-letter sink.
+    /// Creates the block that collects a stage's dead letters, or returns nil if there is no dead-letter sink.
     func makeDeadLetters() -> OutputBlock? {
         if case .deadLetter = self.plan.definition.settings.onError { return OutputBlock() }
         return nil
     }
 
-    /// A share of the memory limit, as a divisor, for the tables before the exchange of all subtasks.
+    /// The divisor of the memory budget that gives the share for the pre-aggregation tables of all subtasks.
     private static let mapShare: Int64 = 8
 
-    /// What reads; `sideForms` says how the sink of each side output wants records.
+    /// Creates the source stage.
+    ///
+    /// `sideForms` lists the record form that the sink of each side output expects.
     package func makeMapStage(tables: [LookupTable] = [], sideForms: [OutputForm] = []) -> StreamMapStage {
         self.warnings?.setComparedFields(self.plan.map.whole.closure.comparedFields)
         let definition = self.plan.definition
@@ -236,15 +242,18 @@ package final class CompiledStream: Sendable {
         )
     }
 
-    /// Bytes that each subtask of a stage with windows, or states of keys, keeps in memory, where they can go to disk: half
-    /// of all is divided among them.
+    /// The number of bytes of window or keyed state that a subtask keeps in memory if it can spill to disk.
+    ///
+    /// Half of the memory budget is divided among the subtasks of all stateful stages.
     var stateBytesLimit: Int {
         let stageCount = self.stages.count { $0.operation.keepsState } + (self.windows == nil ? 0 : 1)
         return Int(self.tableBytes ?? self.memoryBytes / 2 / Int64(self.parallelism * max(stageCount, 1)))
     }
 
-    /// A stage that keeps windows; `form` is how its sink wants records, `spill` where windows go that don't fit in memory,
-    /// and `cold` where those go that keys have for themselves: without it they stay there.
+    /// Creates the window stage.
+    ///
+    /// `form` is the record form that the sink expects. `spill` receives windows that do not fit in memory, and `cold`
+    /// does the same for per-key windows. If they are nil, all windows stay in memory.
     package func makeWindowStage(
         subtask: Int,
         form: OutputForm,
@@ -299,7 +308,7 @@ extension StreamTimeCall {
 }
 
 extension Closure {
-    /// Whether it only answers its first parameter.
+    /// Whether the function only returns its first parameter.
     fileprivate var isFirstParameter: Bool {
         guard case .variable(let variable) = self.lambda.body.kind else { return false }
         return self.lambda.parameters.first == variable

@@ -2,7 +2,7 @@ package import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The end of a stream without a window: runs the last map over records, and writes what it emits for the sink.
+/// The last stage of a stream without a window, which runs the final map function and formats its output for the sink.
 package struct SinkStage: ~Copyable {
     private var machine: Machine<SinkHost>
     private let function: FunctionIndex
@@ -34,14 +34,14 @@ package struct SinkStage: ~Copyable {
         self.name = name
     }
 
-    /// The records of the sink, to be taken.
+    /// The pending records for the sink.
     package var output: OutputBlock { self.machine.host.output }
 
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
 
     package var flow: StepFlow { self.probe.flow(received: self.receivedCount, passed: self.writtenCount) }
 
-    /// Writes all of these.
+    /// Maps and formats all of the records.
     package mutating func write(_ records: EmittedRecords) throws(EngineError) {
         self.probe.refill(afterRecords: records.count)
         self.receivedCount += records.count
@@ -90,17 +90,17 @@ package struct SinkStage: ~Copyable {
     }
 }
 
-/// The world of the last map of a stream without a window.
+/// The host of the final map function of a stream without a window.
 struct SinkHost: ~Copyable, RecordHost {
     let output = OutputBlock()
     private var formatter: MessageFormatter
     var source: MessageMetadata?
     var time: Int64 = 0
 
-    /// The key of the stage that handed the record on: the key for sinks that have one.
+    /// The key from the stage that emitted the record, which is used by sinks that support keys.
     var groupKey = Value.nil
 
-    /// What functions reach beside the record.
+    /// The context that functions can access in addition to the record.
     let surroundings: RecordSurroundings
 
     init(formatter: consuming MessageFormatter, surroundings: RecordSurroundings) {

@@ -1,20 +1,20 @@
 internal import ConnectorKit
 
-/// What a stage behind the first left out: as the line of a dead-letter sink, a JSON object.
+/// The dead letter for an item that a stage after the first rejected, written as a JSON object on one line.
 ///
-/// | field                      | of                                                               |
-/// | -------------------------- | ---------------------------------------------------------------- |
-/// | `key`                      | a stage or window of keys                                        |
-/// | `time`                     | a record or timer: its event time, milliseconds since 1970       |
-/// | `window-start`, `window-end` | a window: its bounds, milliseconds since 1970                  |
-/// | `record`                   | a record: its JSON text, as a string                             |
-/// | `error`                    | all: why                                                         |
+/// | field                        | content                                                          |
+/// | ---------------------------- | ---------------------------------------------------------------- |
+/// | `key`                        | the key, for a keyed stage or window                             |
+/// | `time`                       | the event time of a record or timer, in milliseconds since 1970  |
+/// | `window-start`, `window-end` | the bounds of a window, in milliseconds since 1970               |
+/// | `record`                     | the JSON text of a record, as a string                           |
+/// | `error`                      | the reason for the rejection; always present                     |
 struct StageDeadLetter {
     var key: Value?
     var time: Int64?
     var window: FiredWindow?
 
-    /// Encoded values: the record, or those that were joined.
+    /// The encoded record, or the encoded records that were joined.
     var records: [Bytes] = []
     let reason: String
 
@@ -53,7 +53,7 @@ struct StageDeadLetter {
         )
     }
 
-    /// The JSON of the record, or of the list of several.
+    /// The record as JSON, or a JSON array if there are several.
     private var text: String {
         var arena = Arena(limitBytes: Self.arenaBytes)
         var text = ByteBuffer()
@@ -69,7 +69,7 @@ struct StageDeadLetter {
 }
 
 extension ByteBuffer {
-    /// Appends a value as JSON; null where it can't be written.
+    /// Appends a value as JSON, or `null` if it cannot be represented.
     fileprivate mutating func append(json value: Value) {
         let start = self.count
         var json = ValueJSON()

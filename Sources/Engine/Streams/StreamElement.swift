@@ -1,35 +1,39 @@
 package import WireFormat
 
-/// What goes from a subtask that reads to one that keeps windows: in order, over one channel.
+/// An element that a subtask sends downstream over an ordered channel.
 ///
-/// Whoever sends an element forgets it.
-// SAFETY: a batch has one owner at a time, as ``RecordBatch`` demands.
+/// Sending an element transfers its ownership to the receiver.
+// SAFETY: a batch has one owner at a time, as ``RecordBatch`` requires.
 package enum StreamElement: @unchecked Sendable {
-    /// States that keys got in the slice that begins at a time.
+    /// The pre-aggregated keyed states of the slice that starts at the given time.
     case slice(Int64, RecordBatch)
 
-    /// The same of many slices, for a subtask in the same process.
+    /// The pre-aggregated tables of several slices, for a subtask in the same process.
     case tables(ShippedTables)
 
-    /// Single records: see ``TimedRow``.
+    /// Individual records; see ``TimedRow``.
     case timed(RecordBatch)
 
-    /// No record with this time or an earlier one follows, but for late ones.
+    /// A watermark.
+    ///
+    /// Any record that follows with this time or an earlier one is late.
     case watermark(Int64)
 
-    /// Until its next watermark the sender doesn't hold time back.
+    /// A notice that the sender does not hold back event time until it sends its next watermark.
     case idle
 
-    /// The sender's clock, in milliseconds: everything that it had by then was sent before. Only where a trigger follows it.
+    /// The sender's wall-clock time in milliseconds, sent after all earlier data and only if a trigger depends on it.
     case tick(Int64)
 
-    /// Everything before it belongs to the checkpoint of this number, nothing behind it does.
+    /// A checkpoint barrier.
+    ///
+    /// The checkpoint with this number includes exactly the elements before it.
     case barrier(Int64)
 
-    /// Nothing follows.
+    /// The end of the channel.
     case end
 
-    /// Bytes of the batch it carries.
+    /// The size of the element's data in bytes.
     package var byteCount: Int {
         switch self {
         case .slice(_, let batch), .timed(let batch): batch.count
@@ -39,23 +43,23 @@ package enum StreamElement: @unchecked Sendable {
     }
 }
 
-/// An element on its way.
+/// An element with its destination.
 package struct RoutedElement {
-    /// The subtask of the next stage; nil: each of them.
+    /// The destination subtask in the next stage, or nil to broadcast to all of them.
     package let destination: Int?
     package let element: StreamElement
 }
 
-/// The payload of a row that is one record.
+/// The payload of a row that holds a single record.
 ///
 /// | offset | bytes | field                                          |
 /// | -----: | ----: | ---------------------------------------------- |
 /// |      0 |     8 | event time, LE                                 |
 /// |      8 |     4 | length of the states, LE                       |
 /// |     12 |     – | the states of this record alone                |
-/// |      – |     – | the record as it came, where it may be late    |
+/// |      – |     – | the original record, if it may be late         |
 ///
-/// On the way to a keyed stage, the last field is the ``MessageMetadata`` if the stream's output keeps any.
+/// In a row for a keyed stage, the last field is the ``MessageMetadata`` if the stream's output uses it.
 struct TimedRow {
     static let headerBytes = 12
 

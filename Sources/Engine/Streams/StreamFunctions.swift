@@ -1,39 +1,41 @@
 internal import FluentSyntax
 package import JobPlan
 
-/// How the windows of a stream are kept.
+/// The window configuration of a stream.
 package struct StreamWindows: Sendable {
     package enum Kind: Hashable, Sendable {
-        /// Tumbling and sliding windows: made of slices.
+        /// Tumbling and sliding windows, which consist of slices.
         case sliced(SliceGrid)
         case session(gap: Int64)
         case count(count: Int64, slide: Int64)
-        /// One for all time, where it is fired before its end as well; otherwise it is a slice: see ``SliceGrid/everything``.
+        /// A global window with early firings.
+        ///
+        /// Without them it is a single slice; see ``SliceGrid/everything``.
         case global
     }
 
     package let kind: Kind
     package let layout: WindowLayout
 
-    /// Whether the reduce takes aggregates: then they are built before anything is shipped.
+    /// Whether the reduce function takes aggregates, which are then computed before data is sent downstream.
     package let takesAggregates: Bool
     package let allowedLateness: Int64
     package let trigger: TriggerSpecification
 
-    /// Whether records are aggregated by slice and key before they are shipped, not shipped one by one.
+    /// Whether records are pre-aggregated by slice and key instead of being sent individually.
     ///
-    /// Where windows fire after so many records each of them has to be seen.
+    /// A trigger that fires after a number of records needs to see each record.
     var isAggregated: Bool {
         if case .sliced = self.kind { return self.trigger.earlyCount == nil }
         return false
     }
 
-    /// Whether any window is fired before its end.
+    /// Whether windows can fire before their end.
     var firesEarly: Bool { self.trigger.earlyCount != nil || self.trigger.earlyMilliseconds != nil }
 
-    /// - Returns: Nil where the stream has no window.
+    /// Creates the configuration, or returns nil if the stream has no window.
     ///
-    /// - Throws: Its time zone isn't among those that are known.
+    /// Throws if its time zone is unknown.
     init?(_ plan: StreamPlan, _ timeZones: TimeZones) throws(CompilationError) {
         let definition = plan.definition
         guard let window = definition.window, let reduce = plan.reduce else { return nil }
@@ -62,12 +64,12 @@ package struct StreamWindows: Sendable {
     }
 }
 
-/// The bounds of a stream's subtask.
+/// The limits of a stream subtask.
 package struct StreamLimits: Sendable {
-    /// What is known of the order of times in a split.
+    /// The assumed ordering of event times within a split.
     package let order: TimeOrder
 
-    /// Bytes of the tables before the exchange.
+    /// The size limit in bytes for the pre-aggregation tables.
     package let tableBytes: Int
     package let batchBytes: Int
 
@@ -78,22 +80,22 @@ package struct StreamLimits: Sendable {
     }
 }
 
-/// The compiled functions of a stream that are called with a record.
+/// The compiled functions of a stream that are called for each record.
 struct StreamFunctions: Sendable {
-    /// Whether they ask for anything beside their record.
+    /// Whether the functions use any context other than their record.
     let usesSurroundings: Bool
     let map: MapCall
     let mapFieldCount: Int
 
-    /// Nil where the machine runs the map.
+    /// The fast path for the map function, or nil if the virtual machine must run it.
     let emission: FieldEmission?
     let time: StreamTimeCall?
 
-    /// What the stream's output keeps of source messages.
+    /// The options for which parts of source messages the stream's output preserves.
     var output = MessageOptions()
     var probe = ProbeFunctions()
 
-    /// Calls the map with the record that was decoded.
+    /// Calls the map function with the decoder's current record.
     @inline(__always)
     func callMap(_ machine: inout Machine<StreamMapHost>, _ box: SplitDecoder) throws(EvaluationError) {
         if box.hasFields, let emission = self.emission {
@@ -120,7 +122,7 @@ struct StreamFunctions: Sendable {
         }
     }
 
-    /// Up to three fields need no array.
+    /// Calls a function with the decoded fields, avoiding an array allocation for up to three of them.
     @inline(__always)
     private func callFields(
         _ function: FunctionIndex,
@@ -142,13 +144,13 @@ struct StreamFunctions: Sendable {
     }
 }
 
-/// The compiled `:time`.
+/// The compiled `:time` function.
 struct StreamTimeCall: Sendable {
-    /// Over fields, and how many; nil where it takes the whole record.
+    /// The variant that takes individual fields, with their count, or nil if the function needs the whole record.
     let overFields: (function: FunctionIndex, count: Int)?
     let whole: FunctionIndex
 
-    /// Whether it is a field as it is.
+    /// Whether the function returns a field unchanged.
     let isField: Bool
 
     @inline(__always)

@@ -1,21 +1,24 @@
 public import CoreTypes
 
-/// What a source or sink may be called with: its connector says it once, and it holds when a program is checked and
-/// again when it runs.
+/// The arguments and options that a source or sink accepts.
+///
+/// A connector declares them once. They are validated when a program is checked and again when it runs.
 public struct ConnectorDeclaration: Sendable {
-    /// What programs call it.
+    /// The name by which programs call the connector.
     public let name: String
 
-    /// What jobs may use it for; a name may have other options in another role.
+    /// The roles in which jobs may use the connector.
+    ///
+    /// The same name may have different options in another role.
     public let roles: [ConnectorRole]
 
     public let arguments: ArgumentsDeclaration
     public let options: [OptionDeclaration]
 
-    /// What calls may leave to whoever runs the program.
+    /// The required settings that may come either from the call or from the user who runs the program.
     public let needs: [SettingNeed]
 
-    /// Whether its records have event times of their own, so that a stream that reads them needs no `:time`.
+    /// Whether the connector's records have their own event times, so that a stream that reads them needs no `:time`.
     public let givesTime: Bool
 
     public init(
@@ -34,17 +37,17 @@ public struct ConnectorDeclaration: Sendable {
         self.givesTime = givesTime
     }
 
-    /// What `:format (csv …)` may be called with.
+    /// The declarations of `:format (csv …)`.
     public static let csv = [
         ConnectorDeclaration("csv", as: [.batchSource, .streamSource], options: OptionDeclaration.csvRead),
         ConnectorDeclaration("csv", as: [.batchSink], options: OptionDeclaration.csvWritten),
         ConnectorDeclaration("csv", as: [.streamSink], options: OptionDeclaration.csvStreamed),
     ]
 
-    /// The options that programs may write, sorted.
+    /// The sorted names of the options that programs may use.
     public var optionNames: [String] { self.options.filter { !$0.rule.isRefusal }.map(\.name) }
 
-    /// What is wrong with a call, as far as that is known: at most one for each place.
+    /// Returns the problems in the known parts of a call, at most one for each location.
     public func problems(with call: KnownSettings) -> [SettingProblem] {
         var problems = self.arguments.problems(with: call)
         for (name, value) in call.options.sorted(by: { $0.key < $1.key }) {
@@ -61,7 +64,7 @@ public struct ConnectorDeclaration: Sendable {
         return problems
     }
 
-    /// What a call needs that neither it nor the defaults of these names say.
+    /// Returns a problem for each required setting that neither the call nor one of the named defaults provides.
     public func unmetNeeds(of call: KnownSettings, defaults: Set<String>) -> [SettingProblem] {
         self.needs.filter { $0.isUnmet(by: call, defaults: defaults) }.map { need in
             SettingProblem(.missingOption, at: .call, need.predicate, help: need.help)
@@ -80,12 +83,12 @@ public struct ConnectorDeclaration: Sendable {
     }
 }
 
-/// The arguments of a source or sink: texts, or lists of them.
+/// The positional arguments of a source or sink, which are strings or lists of strings.
 public struct ArgumentsDeclaration: Sendable {
-    /// What is wrong with a text, as a predicate with advice: `is empty; …`; nil: nothing.
+    /// A validator that returns nil for a valid string, and otherwise a phrase with advice, such as `is empty; …`.
     public typealias TextCheck = @Sendable (_ text: String, _ call: KnownSettings) -> String?
 
-    /// What one is, such as `a path`.
+    /// The description of one argument, such as `a path`.
     public let noun: String
     public let count: ClosedRange<Int>
     private let check: TextCheck?
@@ -109,14 +112,14 @@ public struct ArgumentsDeclaration: Sendable {
             problems.append(SettingProblem(.optionValue, at: .argument(index), predicate))
         }
         guard problems.isEmpty else { return problems }
-        // What isn't known yet may be a list of any length.
+        // An argument that is not known yet could be a list of any length.
         let isKnown = call.arguments.allSatisfy { $0 != nil }
         guard isKnown && textCount < self.count.lowerBound || textCount > self.count.upperBound else { return [] }
         return [SettingProblem(.argumentCount, at: .call, self.countPredicate(textCount))]
     }
 
     private func refusal(of texts: [String]?, of argument: SettingValue, _ call: KnownSettings) -> String? {
-        // How many there are is told with the rest.
+        // Unexpected arguments are reported by the check of the argument count.
         guard self.count.upperBound > 0 else { return nil }
         guard let texts else { return "needs \(self.noun), and \(argument.found) isn't a string" }
         if texts.contains("") { return "needs \(self.noun), not an empty string" }
@@ -136,7 +139,7 @@ public struct ArgumentsDeclaration: Sendable {
 
 /// An option of a source or sink.
 public struct OptionDeclaration: Sendable {
-    /// Without the colon.
+    /// The option's name, without the colon.
     public let name: String
     public let rule: SettingRule
     public let isRequired: Bool
@@ -147,11 +150,12 @@ public struct OptionDeclaration: Sendable {
         self.isRequired = isRequired
     }
 
-    /// Whether output is sorted by key, which is the engine's.
+    /// The option that sorts output by key, which the engine implements.
     public static let sorted = OptionDeclaration("sorted", .boolean)
 
-    /// - Parameter value: Nil: not known yet.
-    /// - Returns: Nil where nothing is wrong with it.
+    /// Returns the problem with a value, or nil if it is valid.
+    ///
+    /// A nil `value` means that it is not known yet.
     fileprivate func problem(with value: SettingValue?) -> SettingProblem? {
         if case .refused(let predicate) = self.rule {
             return SettingProblem(.unknownOption, at: .optionName(self.name), "can't have :\(self.name): \(predicate)")
@@ -162,9 +166,9 @@ public struct OptionDeclaration: Sendable {
     }
 }
 
-/// Something that is wrong with a call.
+/// A problem with a source or sink call.
 public struct SettingProblem: Hashable, Sendable {
-    /// What messages of the checker are coded with.
+    /// The diagnostic code that the checker reports.
     public enum Kind: String, Sendable {
         case argumentCount = "argument-count"
         case unknownOption = "unknown-option"
@@ -183,10 +187,10 @@ public struct SettingProblem: Hashable, Sendable {
     public let kind: Kind
     public let place: Place
 
-    /// What is said of the connector or of its option: `needs a path`.
+    /// The description of the problem, as a phrase whose subject is the connector or option, such as `needs a path`.
     public let predicate: String
 
-    /// What to do about it; empty where the predicate says it all.
+    /// Advice on fixing the problem, or an empty string if none is needed.
     public let help: String
 
     public init(_ kind: Kind, at place: Place, _ predicate: String, help: String = "") {
@@ -196,13 +200,13 @@ public struct SettingProblem: Hashable, Sendable {
         self.help = help
     }
 
-    /// As a sentence about the connector.
+    /// Returns the problem as a sentence about the named connector.
     public func sentence(about name: String) -> String {
         if case .optionValue(let option) = self.place { return ":\(option) of \(name) \(self.predicate)" }
         return "\(name) \(self.predicate)"
     }
 
-    /// As what is wrong with a call, advice included.
+    /// The problem and its advice, for use in an error about the call.
     var explanation: String {
         let subject = if case .optionValue(let option) = self.place { "option :\(option)" } else { "it" }
         return "\(subject) \(self.predicate)" + (self.help.isEmpty ? "" : "; \(self.help)")

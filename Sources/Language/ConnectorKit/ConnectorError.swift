@@ -1,25 +1,25 @@
 /// A failure that a connector reports to the engine.
 ///
-/// The engine decides by ``domain`` and ``retry`` alone. ``message`` is for people: what was attempted, what
+/// The engine acts only on ``domain`` and ``retry``. ``message`` is for users and states what was attempted, what
 /// happened, and what to do about it.
 public struct ConnectorError: Error, Sendable, CustomStringConvertible {
-    /// Who can do something about it.
+    /// The party that can fix the failure.
     public enum Domain: String, Sendable {
-        /// The job's author: a wrong setting, a file that isn't there, a record that doesn't parse.
+        /// The job's author, for example for an invalid setting, a missing file or a record that cannot be parsed.
         case user
-        /// Whoever runs the outside system: a disk is full, a broker is down.
+        /// The operator of the external system, for example for a full disk or an unavailable broker.
         case external
-        /// Nobody need do anything: whoever read the output has gone away, and wants no more of it.
+        /// No action is needed, because the consumer of the output has closed it and wants no more data.
         case reader
-        /// Us: a bug.
+        /// The developers of Weir, because the failure is a bug.
         case `internal`
     }
 
-    /// What the engine may do next.
+    /// The action that the engine may take next.
     public enum Retry: Hashable, Sendable {
-        /// Fail the job: the same call would fail again.
+        /// Fail the job, because the same call would fail again.
         case never
-        /// Try again, but not before this much time has passed.
+        /// Retry after at least this delay.
         case after(Duration)
     }
 
@@ -28,7 +28,7 @@ public struct ConnectorError: Error, Sendable, CustomStringConvertible {
     public let message: String
     public let cause: (any Error)?
 
-    /// Where it was thrown, as `Module/File.swift:line`.
+    /// The source location at which the error was thrown, as `Module/File.swift:line`.
     public let location: String
 
     public init(

@@ -1,31 +1,39 @@
 public import CoreTypes
 
-/// A connector's entry in the catalogue: what programs call it and how its sources and sinks are made.
+/// A connector's entry in the catalogue, which declares its names and creates its sources and sinks.
 public protocol ConnectorFactory: Sendable {
-    /// The constructors of the language that it serves, such as `distributed-files`, and what each takes.
+    /// The FluentAI constructors that the connector provides, such as `distributed-files`, with their parameters.
     var declarations: [ConnectorDeclaration] { get }
 
-    /// - Returns: Nil where `call.name` isn't a source of this connector.
-    /// - Throws: A setting is missing, unknown or wrong: the message names it and lists the right ones.
+    /// Creates the source for a call.
+    ///
+    /// - Returns: Nil if `call.name` is not a source of this connector.
+    /// - Throws: An error if a setting is missing, unknown or invalid. The message names it and lists the valid ones.
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)?
 
-    /// - Returns: Nil where `call.name` isn't a sink of this connector.
-    /// - Throws: As ``makeSource(_:)``.
+    /// Creates the batch sink for a call.
+    ///
+    /// - Returns: Nil if `call.name` is not a sink of this connector.
+    /// - Throws: The same errors as ``makeSource(_:)``.
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)?
 
-    /// - Returns: Nil where `call.name` isn't a sink of this connector, or one that no stream can write to.
-    /// - Throws: As ``makeSource(_:)``.
+    /// Creates the stream sink for a call.
+    ///
+    /// - Returns: Nil if `call.name` is not a sink of this connector or does not support streams.
+    /// - Throws: The same errors as ``makeSource(_:)``.
     func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)?
 }
 
 extension ConnectorFactory {
-    /// The constructors of the language that it serves, sorted.
+    /// The sorted names of the FluentAI constructors that the connector provides.
     public var names: [String] { Set(self.declarations.map(\.name)).sorted() }
 
-    /// Checks a call against what was declared: the first line of `makeSource` and its like.
+    /// Validates a call against the declarations.
     ///
-    /// - Returns: Whether it is declared for one of these roles at all.
-    /// - Throws: A setting is missing, unknown or wrong.
+    /// Call this first in `makeSource` and similar methods.
+    ///
+    /// - Returns: Whether the call's name is declared for any of these roles.
+    /// - Throws: An error if a setting is missing, unknown or invalid.
     public func accepts(_ call: ConnectorSettings, as roles: ConnectorRole...) throws(ConnectorError) -> Bool {
         let declaration = self.declarations.first { declaration in
             declaration.name == call.name && declaration.roles.contains { roles.contains($0) }
@@ -42,7 +50,7 @@ extension ConnectorFactory {
     }
 }
 
-/// What a program wrote in a source or sink call.
+/// The name, arguments and options of a source or sink call in a program.
 public struct ConnectorSettings: Hashable, Sendable {
     public let name: String
     public let arguments: [SettingValue]
@@ -55,14 +63,14 @@ public struct ConnectorSettings: Hashable, Sendable {
     }
 }
 
-/// What is known of a source or sink call before it is evaluated.
+/// The parts of a source or sink call that are known before it is evaluated.
 public struct KnownSettings: Sendable {
     public let name: String
 
-    /// Nil: not known yet.
+    /// The arguments, with nil for each one that is not known yet.
     public let arguments: [SettingValue?]
 
-    /// Those that are written; a value of nil isn't known yet.
+    /// The options that appear in the call, with nil for each value that is not known yet.
     public let options: [String: SettingValue?]
 
     public init(name: String, arguments: [SettingValue?], options: [String: SettingValue?]) {
@@ -82,17 +90,19 @@ public indirect enum SettingValue: Hashable, Sendable {
     case boolean(Bool)
     case integer(Int64)
     case float(Double)
-    /// Strings, symbols and keywords: interchangeable as option values.
+    /// A string, symbol or keyword.
+    ///
+    /// The three are interchangeable as option values.
     case string(String)
     case list([SettingValue])
     case map([String: SettingValue])
-    /// Another call: `(csv :header true)` as a format.
+    /// A nested call, such as the format `(csv :header true)`.
     case call(String)
-    /// What no connector can use; what messages call it, such as `a function`.
+    /// A value that no connector can use, with its description for error messages, such as `a function`.
     case other(String)
 }
 
-/// Finds the connector of a call: the catalogue, as layers below it see it.
+/// The interface through which lower layers look up the connector for a call in the catalogue.
 public protocol ConnectorResolver: Sendable {
     func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink

@@ -1,20 +1,20 @@
-/// The options of sources and sinks that say how records are written, which is the engine's.
+/// The source and sink options that specify the record format, which the engine implements.
 extension OptionDeclaration {
-    /// The formats of records.
+    /// The names of the record formats.
     public static let formats = ["text", "json", "csv", "bytes"]
 
-    /// How records are read: `:format`, and what `'csv` takes with it.
+    /// Returns the options for reading records: `:format` and the options of `'csv`.
     ///
-    /// `ofMessages`: Whether each record comes by itself, so that there is nothing before it.
+    /// `ofMessages` means that each record arrives individually, so there are no leading lines to skip.
     public static func readFormat(_ names: [String] = Self.formats, ofMessages: Bool = false) -> [OptionDeclaration] {
         let csv = names.contains("csv") ? Self.csvRead.filter { !ofMessages || $0.name != "skip" } : []
         return [OptionDeclaration("format", .format(names))] + csv
     }
 
-    /// How records are written.
+    /// The options for writing records.
     public static let writtenFormat = [OptionDeclaration("format", .format(Self.formats))] + Self.csvWritten
 
-    /// How streams write records, whose files have no first line of names.
+    /// The options for writing records from a stream, whose files have no header line.
     public static let writtenStreamFormat = [OptionDeclaration("format", .format(Self.formats))] + Self.csvStreamed
 
     static let csvStreamed = [

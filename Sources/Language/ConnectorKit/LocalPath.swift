@@ -1,24 +1,25 @@
-/// A path as programs and command lines write it: what it stands for on this machine, or why it can't lie there.
+/// The resolution and validation of paths that appear in programs and on command lines.
 ///
-/// | written                       | stands for                                                      |
+/// | path                          | meaning                                                         |
 /// | ----------------------------- | --------------------------------------------------------------- |
-/// | `~`, `~/…`                    | the home directory, and what is in it; `./~` is a name          |
-/// | `file:///…`, `file:/…`        | the path behind it, `%20` and its like decoded                  |
-/// | `s3://…`, any other scheme    | nothing here                                                    |
-/// | `$HOME/…`, `${DIR}/…`         | nothing here: shells know variables                             |
-/// | `C:\…`, `C:/…`, `\\server\…`  | nothing here                                                    |
-/// | a path with a zero character  | nothing anywhere                                                |
+/// | `~`, `~/…`                    | the home directory or a path in it; `./~` is a literal name     |
+/// | `file:///…`, `file:/…`        | the URL's path, with escapes such as `%20` decoded              |
+/// | `s3://…`, any other scheme    | rejected, because it is not local                               |
+/// | `$HOME/…`, `${DIR}/…`         | rejected, because only shells expand variables                  |
+/// | `C:\…`, `C:/…`, `\\server\…`  | rejected, because it is a Windows path                          |
+/// | a path with a NUL character   | rejected, because it is invalid                                 |
 public enum LocalPath {
-    /// The path that a text stands for; the text itself where it is none that ``problem(with:home:)`` lets pass.
+    /// Returns the resolved path, or the text unchanged if ``problem(with:home:)`` rejects it.
     ///
-    /// `home`: The home directory; nil where nobody has said which.
+    /// `home` is the home directory, or nil if it is unknown.
     public static func resolved(_ text: String, home: String?) -> String {
         if let path = self.path(ofFileAddress: text) { return path }
         guard let home, text == "~" || text.hasPrefix("~/") else { return text }
         return home + text.dropFirst()
     }
 
-    /// What is wrong with a text as a path, as a predicate with advice; nil: nothing.
+    /// Returns nil if the text is a valid local path, and otherwise a phrase that describes the problem and gives
+    /// advice.
     public static func problem(with text: String, home: String?) -> String? {
         if text.utf8.contains(0) {
             let shown = text.split(separator: "\0", omittingEmptySubsequences: false).joined(separator: #"\0"#)
@@ -27,7 +28,7 @@ public enum LocalPath {
         if text.hasPrefix("~") {
             let user = text.dropFirst().prefix { $0 != "/" }
             guard user.isEmpty else {
-                // Without a slash it is a name, such as that of a backup.
+                // Without a slash this is an ordinary file name, such as that of a backup.
                 guard text.contains("/") else { return nil }
                 return "can't tell where '\(text)' is: write the path of \(user)'s home directory, or './\(text)' for "
                     + "a directory that is called so"
@@ -48,7 +49,7 @@ public enum LocalPath {
         return "can't tell where '\(text)' is: an address of a file has three slashes; write 'file:///…', or the path"
     }
 
-    /// What stands before `://`, in small letters.
+    /// Returns the URL scheme in lower case, or nil if there is none.
     private static func scheme(of text: String) -> String? {
         let scheme = text.utf8.prefix { $0 != UInt8(ascii: ":") }
         let rest = text.utf8.dropFirst(scheme.count)
@@ -65,7 +66,7 @@ public enum LocalPath {
         self.isLetter(byte) || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || "+-.".utf8.contains(byte)
     }
 
-    /// How people get at what lies there.
+    /// Returns advice on how to access data with this URL scheme.
     private static func advice(for scheme: String, _ text: String) -> String {
         switch scheme {
         case "s3", "s3a", "s3n":
@@ -83,7 +84,7 @@ public enum LocalPath {
         }
     }
 
-    /// Paths of Windows, which would be names with strange characters here.
+    /// Returns an error for a Windows path, which would otherwise be treated as a file name with unusual characters.
     private static func windowsProblem(_ text: String) -> String? {
         let bytes = Array(text.utf8.prefix(3))
         if bytes.starts(with: #"\\"#.utf8) {
@@ -91,7 +92,7 @@ public enum LocalPath {
         }
         guard bytes.count == 3, self.isLetter(bytes[0]), bytes[1] == UInt8(ascii: ":"),
             bytes[2] == UInt8(ascii: "\\") || bytes[2] == UInt8(ascii: "/"),
-            // An address whose scheme is one letter has two slashes.
+            // Two slashes indicate a URL with a one-letter scheme, not a drive.
             !text.dropFirst(2).hasPrefix("//")
         else { return nil }
         let rest = String(text.dropFirst(2).map { $0 == "\\" ? "/" : $0 })
@@ -99,7 +100,7 @@ public enum LocalPath {
         return "can't read or write '\(text)', a path of Windows; below WSL it is '/mnt/\(drive)\(rest)'"
     }
 
-    /// The path of `file:///path`, `file://localhost/path` and `file:/path`; nil where it is none of them.
+    /// Returns the path in `file:///path`, `file://localhost/path` or `file:/path`, or nil for any other text.
     private static func path(ofFileAddress text: String) -> String? {
         guard self.scheme(of: text) == "file" else { return nil }
         var rest = text.dropFirst("file:".count)
@@ -112,7 +113,9 @@ public enum LocalPath {
         return self.withoutEscapes(rest)
     }
 
-    /// With the bytes for which `%20` and its like stand; a sign that no two digits follow is one.
+    /// Decodes percent escapes such as `%20`.
+    ///
+    /// A `%` that is not followed by two hexadecimal digits is kept.
     private static func withoutEscapes(_ text: Substring) -> String {
         guard text.contains("%") else { return String(text) }
         let bytes = Array(text.utf8)

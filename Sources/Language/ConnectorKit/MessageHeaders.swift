@@ -1,4 +1,6 @@
-/// The encoding of the headers of a message, in their order; a name may occur several times.
+/// The binary encoding of a message's headers, in order.
+///
+/// A name may occur several times.
 ///
 /// | bytes | field of a header                                  |
 /// | ----: | -------------------------------------------------- |
@@ -41,6 +43,6 @@ package enum MessageHeaders {
 
 /// A reader that can list all headers of a message.
 package protocol HeaderListingReader: StreamReader {
-    /// Appends the headers of a message of the last poll, encoded as ``MessageHeaders``.
+    /// Appends the headers of a message from the last poll, encoded as ``MessageHeaders``.
     func appendHeaders(of message: StreamMessage, to bytes: inout [UInt8])
 }

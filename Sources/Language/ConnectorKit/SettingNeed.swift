@@ -1,20 +1,22 @@
-/// A setting that must come from somewhere: from the call, or from whoever runs the program.
+/// A required setting, which may come either from the call or from the user who runs the program.
 public struct SettingNeed: Sendable {
-    /// Of the call, without the colon.
+    /// The name of the option in the call, without the colon.
     public let option: String
 
-    /// The names under which it may be given for a whole run: `kafka.brokers`.
+    /// The names of the run-wide defaults that can provide the setting, such as `kafka.brokers`.
     public let defaults: [String]
 
-    /// What is said of the connector where it is missing: `doesn't know its brokers`.
+    /// The phrase that follows the connector's name in the error message if the setting is missing.
     public let predicate: String
 
-    /// What to do about it.
+    /// Advice on how to provide the setting.
     public let help: String
 
     private let isNeeded: @Sendable (KnownSettings) -> Bool
 
-    /// `isNeeded`: Whether a call needs it at all.
+    /// Creates a requirement.
+    ///
+    /// `isNeeded` returns whether it applies to a particular call.
     public init(
         _ option: String,
         defaults: [String],
@@ -29,7 +31,7 @@ public struct SettingNeed: Sendable {
         self.isNeeded = isNeeded
     }
 
-    /// Whether a call needs it, and neither has it nor is given it by one of these defaults.
+    /// Returns whether a call requires the setting and neither the call nor these defaults provide it.
     func isUnmet(by call: KnownSettings, defaults: Set<String>) -> Bool {
         call.options[self.option] == nil && self.isNeeded(call) && !self.defaults.contains(where: defaults.contains)
     }

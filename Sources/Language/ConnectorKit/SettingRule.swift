@@ -1,32 +1,36 @@
-/// What the value of an option must be.
+/// A constraint on the value of an option.
 public indirect enum SettingRule: Sendable {
-    /// What is wrong with one entry of a map, without its value if that may be secret; nil: nothing.
+    /// A validator that returns the problem with a map entry, or nil.
+    ///
+    /// The message must omit values that may be secret.
     public typealias EntryCheck = @Sendable (_ name: String, _ value: SettingValue) -> String?
 
     case boolean
-    /// `noun`: What it is; nil: any integer of the range.
+    /// An integer in a range.
+    ///
+    /// `noun` describes it in messages; if it is nil, the range is shown.
     case integer(ClosedRange<Int64>, noun: String? = nil)
     case word([String])
-    /// A text that isn't empty; what it is.
+    /// A non-empty string, with its description for messages.
     case text(String)
-    /// A text that must mean something to the connector: what it is, and what is wrong with one, as a predicate; nil: nothing.
+    /// A string that the connector validates, with its description and a check that returns the problem or nil.
     case meaningful(String, check: @Sendable (String) -> String?)
-    /// A text, or a list of some, none of them empty; what one is.
+    /// A non-empty string or a list of them, with the description of one element.
     case texts(String)
-    /// A format of records: a word, or `(csv …)` where that is one of them.
+    /// One of the named record formats, or a `(csv …)` call if `csv` is among them.
     case format([String])
-    /// One ASCII character that is neither a quote nor a line's end.
+    /// A single ASCII character other than a quote or a line break.
     case separator
     case map(example: String, check: EntryCheck)
     case either([SettingRule])
-    /// The option exists, but not here: why, and what to do.
+    /// An option that is not allowed in this role, with the reason and advice.
     case refused(String)
 
     var isRefusal: Bool { if case .refused = self { true } else { false } }
 
     private var isMap: Bool { if case .map = self { true } else { false } }
 
-    /// What a value must be, for messages.
+    /// A description of the valid values, for error messages.
     var expectation: String {
         switch self {
         case .boolean: "true or false"
@@ -47,11 +51,11 @@ public indirect enum SettingRule: Sendable {
     struct Refusal {
         let predicate: String
         var help = ""
-        /// Whether no value of this type would be right.
+        /// Whether the value has the wrong type, so that no value of that type would be accepted.
         let isOfType: Bool
     }
 
-    /// - Returns: Nil where the value is right.
+    /// Returns the reason for rejecting a value, or nil if it is valid.
     func refusal(of value: SettingValue) -> Refusal? {
         if case .either(let rules) = self, case .map = value, let rule = rules.first(where: \.isMap) {
             return rule.refusal(of: value)
@@ -88,7 +92,7 @@ public indirect enum SettingRule: Sendable {
         }
     }
 
-    /// Whether some value of this one's type is right.
+    /// Returns whether the rule accepts any value of this value's type.
     private func isOfType(_ value: SettingValue) -> Bool {
         switch (self, value) {
         case (.integer, .integer), (.word, .string), (.format, .string), (.text, .string), (.texts, .string),
@@ -110,7 +114,7 @@ public indirect enum SettingRule: Sendable {
 }
 
 extension SettingValue {
-    /// The texts that it is or has; nil where it is something else.
+    /// The value as a list of strings, or nil if it is neither a string nor a list of strings.
     var texts: [String]? {
         switch self {
         case .string(let text):
@@ -127,7 +131,9 @@ extension SettingValue {
         }
     }
 
-    /// As messages call it; the contents of lists and maps, which may be long or secret, aren't in it.
+    /// A description for error messages.
+    ///
+    /// It omits the contents of lists and maps, which may be long or secret.
     var found: String {
         switch self {
         case .nil: "nil"

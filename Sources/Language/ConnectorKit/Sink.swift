@@ -1,43 +1,50 @@
-/// Writes to an outside system so that a job's output appears as a whole or not at all.
+/// A destination for batch output that commits a job's results atomically.
 ///
-/// ## Order of calls
-/// `checkSpares`, then `prepare`, once each; then writers, at most one live per partition and attempt; then either
-/// `commit` with one part for every partition that was finished, or `abort`. `commit` is idempotent: after a crash in
-/// the middle it is called again. `abort` may follow a `commit`, where another sink of the same job couldn't commit.
+/// ## Call sequence
+/// `checkSpares` and then `prepare` are called once each. Writers are opened next, with at most one live writer per
+/// partition and attempt. Finally, either `commit` is called with one part for each finished partition, or `abort` is
+/// called. `commit` must be idempotent, because it is repeated after a crash. `abort` may follow `commit` if another
+/// sink of the same job failed to commit.
 public protocol Sink: Sendable {
-    /// What plans, summaries and messages call it: a path.
+    /// The name of the sink in plans, summaries and messages, such as a path.
     var summary: String { get }
 
-    /// Checks that writing here destroys nothing of what the job reads; comes before ``prepare()``, with what the
-    /// splits of the source are read from: ``Split/resource``.
+    /// Checks that writing to this sink does not destroy any of the job's input.
+    ///
+    /// It is called before ``prepare()`` with the ``Split/resource`` of each source split.
     func checkSpares(_ resources: [String]) throws(ConnectorError)
 
-    /// Checks that the job may write here and removes what a killed run left behind.
+    /// Checks that the job may write here and cleans up after any run that was killed.
     func prepare() throws(ConnectorError)
 
-    /// By what sinks with the same settings in other processes write parts that this one commits; nil where only this process
-    /// can write. The same before and after ``prepare()``.
+    /// A token with which other processes can write parts for this sink to commit, or nil if only this process can
+    /// write.
+    ///
+    /// It is the same before and after ``prepare()``.
     var ticket: String? { get }
 
-    /// Makes a sink that only opens writers, for parts that the one with the ticket commits.
+    /// Returns a sink that only opens writers, for parts that the sink that issued the ticket will commit.
     ///
-    /// - Returns: Nil where what this process writes would be somewhere else, such as the same path on another machine.
-    /// - Throws: The ticket is none of a sink like this one.
+    /// - Returns: Nil if this process would write to a different location, such as the same path on another machine.
+    /// - Throws: An error if the ticket was not issued by a sink of this kind.
     func joined(by ticket: String) throws(ConnectorError) -> (any Sink)?
 
-    /// Opens a writer for a partition, from 0; `attempt` tells two tries at the same partition apart.
+    /// Opens a writer for a partition, numbered from 0.
+    ///
+    /// `attempt` distinguishes retries of the same partition.
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter
 
     /// Makes the parts visible.
     func commit(_ parts: [SinkPart]) throws(ConnectorError)
 
-    /// Removes everything that this run wrote, as far as it can be taken back; never fails, what can't be removed stays
-    /// for the next `prepare`.
+    /// Removes as much as possible of what this run wrote.
+    ///
+    /// It never fails. Anything that cannot be removed is left for the next `prepare`.
     func abort()
 }
 
 extension Sink {
-    /// Nothing is destroyed where output is only added.
+    /// Does nothing, because a sink that only appends cannot destroy input.
     public func checkSpares(_ resources: [String]) throws(ConnectorError) {}
 
     public var ticket: String? { nil }
@@ -47,7 +54,7 @@ extension Sink {
     }
 }
 
-/// The text format of what a writer is given.
+/// The format of the data that is passed to a writer.
 public enum SinkContent: String, Hashable, Sendable {
     case text
     case json
@@ -55,29 +62,31 @@ public enum SinkContent: String, Hashable, Sendable {
     case bytes
 }
 
-/// Writes one partition, from one thread.
+/// A writer for one partition, used from a single thread.
 ///
-/// ## Order of calls
-/// `write` as often as needed, then `finish` at most once. `discard` may come at any time before the commit and any number
-/// of times: also behind a `finish`, whether that succeeded or threw. Nothing else follows it.
+/// ## Call sequence
+/// `write` is called any number of times, then `finish` at most once. `discard` may be called any number of times
+/// before the commit, even after `finish` has succeeded or thrown. No other method is called after `discard`.
 public protocol SinkWriter: AnyObject {
-    /// Takes whole records: a writer may put a boundary between two calls, never inside one.
+    /// Writes whole records.
+    ///
+    /// A writer may split its output between two calls, but never within one.
     func write(_ bytes: UnsafeRawBufferPointer) throws(ConnectorError)
 
-    /// Ends the partition and returns what `commit` needs.
+    /// Finishes the partition and returns the part to pass to `commit`.
     func finish() throws(ConnectorError) -> SinkPart
 
-    /// Gives the partition up; what was written is removed, a finished part too.
+    /// Abandons the partition and removes what was written, including a finished part.
     func discard()
 }
 
-/// One finished partition, not yet visible.
+/// A finished partition that has not been committed yet.
 public struct SinkPart: Hashable, Sendable {
     public let partition: Int
     public let attempt: Int
     public let bytes: Int64
 
-    /// What the sink needs to find it again: a file's name.
+    /// The identifier by which the sink finds the part, such as a file name.
     public let token: String
 
     public init(partition: Int, attempt: Int, bytes: Int64, token: String) {

@@ -1,43 +1,46 @@
-/// Reads an outside system: enumerates splits once, then hands out readers.
+/// An input from an external system, which lists its splits once and then creates readers for them.
 public protocol Source: Sendable {
-    /// What plans and messages call it; never contains a secret.
+    /// The name of the source in plans and messages.
+    ///
+    /// It must not contain secrets.
     var summary: String { get }
 
-    /// Lists the splits of a bounded source, at most `targetBytes` each where the framing allows cutting.
+    /// Lists the splits of a bounded source, each of at most `targetBytes` if the framing allows splitting.
     ///
-    /// - Throws: Nothing matches, or something can't be read; no state is left behind.
+    /// - Throws: An error if nothing matches or something cannot be read. A failed call has no side effects.
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split]
 
-    /// As ``enumerateSplits(framing:targetBytes:)``; `note` takes what people should know though it is no error, in a
-    /// sentence without a full stop.
+    /// Lists the splits like ``enumerateSplits(framing:targetBytes:)``, and reports notices for the user.
+    ///
+    /// Each notice is passed to `note` as a sentence without a full stop.
     func enumerateSplits(
         framing: Framing,
         targetBytes: Int64,
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split]
 
-    /// Why there is nothing to read here, without listing it all; nil where there is something.
+    /// Returns the reason why there is no input, or nil if there is some, without listing all of it.
     ///
-    /// - Throws: Something is there and can't be read.
+    /// - Throws: An error if input exists but cannot be read.
     func missingInput() throws(ConnectorError) -> String?
 
-    /// A few whole resources to look at before a job is run, found without listing all.
+    /// Returns a few whole resources to sample before a job runs, without listing all of them.
     func sampleSplits() -> [Split]
 
     /// Opens a split for reading.
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader
 
-    /// What the place of a split says of its records; nil where it is no file.
+    /// Returns the metadata that a split's location gives its records, or nil if the split is not a file.
     func place(of split: Split) -> SplitPlace?
 }
 
 extension Source {
-    /// Where everybody reaches the same, nobody needs to ask.
+    /// Returns nil, because no check is needed if every node sees the same input.
     public func missingInput() throws(ConnectorError) -> String? { nil }
 
     public func place(of split: Split) -> SplitPlace? { nil }
 
-    /// Not everything can be read twice.
+    /// Returns no splits, because not every source can be read twice.
     public func sampleSplits() -> [Split] { [] }
 
     public func enumerateSplits(
@@ -49,15 +52,16 @@ extension Source {
     }
 }
 
-/// Reads one split.
+/// A reader for one split.
 ///
-/// ## Order of calls
-/// `poll` until it answers `.end` or throws, then `close`, which is called exactly once. All calls come from one
-/// thread, one at a time, and must not wait for anything but a local disk.
+/// ## Call sequence
+/// `poll` is called until it returns `.end` or throws, and then `close` is called exactly once. All calls come from one
+/// thread, one at a time, and must not block on anything except a local disk.
 public protocol SourceReader: AnyObject {
-    /// Replaces the block's content by the next bytes of the split.
+    /// Replaces the block's contents with the next bytes of the split.
     ///
-    /// - Throws: What was read before is still valid; the split can be read again from its start.
+    /// - Throws: An error if reading fails. Earlier blocks remain valid, and the split can be read again from its
+    ///   start.
     func poll(into block: SourceBlock) throws(ConnectorError) -> SourcePoll
 
     func close()
@@ -66,6 +70,6 @@ public protocol SourceReader: AnyObject {
 public enum SourcePoll: Hashable, Sendable {
     /// The block holds at least one byte.
     case block
-    /// The split is read to its end; the block is empty.
+    /// The end of the split was reached, and the block is empty.
     case end
 }

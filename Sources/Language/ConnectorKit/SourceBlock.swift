@@ -1,45 +1,48 @@
-/// Memory that a source reader fills and the engine works on in place.
+/// A buffer that a source reader fills and the engine processes in place.
 ///
-/// | bytes                  | what they hold                                             |
-/// | ---------------------- | ---------------------------------------------------------- |
-/// | `0 ..< count`          | what was read, framed as ``Framing`` says                  |
-/// | `count ..< capacity`   | room                                                       |
-/// | the ``padding`` behind | readable, undefined: wide loads may run over the end       |
+/// | bytes                    | contents                                                   |
+/// | ------------------------ | ---------------------------------------------------------- |
+/// | `0 ..< count`            | the data that was read, divided according to ``Framing``   |
+/// | `count ..< capacity`     | free space                                                 |
+/// | ``padding`` at the end   | readable but undefined, so that wide loads may overrun     |
 ///
-/// One subtask owns a block and uses it again for every poll.
+/// One subtask owns a block and reuses it for every poll.
 @safe
 public final class SourceBlock {
-    /// Bytes behind the capacity that may be read, though they mean nothing.
+    /// The number of bytes after the capacity that are safe to read.
+    ///
+    /// Their contents are undefined.
     public static let padding = 128
 
-    /// The first byte; moves when the block grows.
+    /// The address of the first byte, which changes when the block grows.
     public private(set) var base: UnsafeMutableRawPointer
     public private(set) var capacity: Int
 
-    /// The capacity that it was made with.
+    /// The capacity with which the block was created.
     private let capacityInitial: Int
 
-    /// How many bytes were delivered.
+    /// The number of valid bytes.
     public var count = 0
 
-    /// The position of byte 0 in its resource; of decompressed bytes where it is compressed.
+    /// The offset of the first byte in its resource, measured after decompression if the resource is compressed.
     public var position: Int64 = 0
 
-    /// Bytes of the resource on disk that this block accounts for: progress, not meaning.
+    /// The number of on-disk bytes that this block represents, which is used only to report progress.
     public var consumedBytes: Int64 = 0
 
     /// Whether the owner handles ``exceededLimit``.
     ///
-    /// Otherwise an oversized line is an error of the reader.
+    /// If not, the reader throws an error for an oversized line.
     package var acceptsOversizedLines = false
 
-    /// Whether the owner needs the zero bytes of holes, which the files connector otherwise replaces by newlines.
+    /// Whether the owner needs the zero bytes of file holes, which the files connector otherwise replaces with
+    /// newlines.
     package var keepsHoles = false
 
-    /// The length limit that a line exceeds, if the block holds only the beginning of that line.
+    /// The length limit that a line exceeds, if the block holds only the start of that line.
     package var exceededLimit: Int?
 
-    /// How much of an oversized line is delivered, for messages and dead letters.
+    /// The number of bytes of an oversized line that are delivered, for error messages and dead letters.
     package static let oversizedExcerptBytes = 1_024
 
     public init(capacity: Int) {
@@ -54,10 +57,10 @@ public final class SourceBlock {
         unsafe self.base.deallocate()
     }
 
-    /// How many times its first capacity a block may have grown to and keep that.
+    /// The growth factor up to which a block keeps its enlarged capacity when it is reset.
     private static let keptGrowth = 16
 
-    /// Forgets what it holds, and gives memory back that one large record needed.
+    /// Empties the block and releases any extra memory that a large record required.
     public func reset() {
         self.count = 0
         self.exceededLimit = nil
@@ -69,14 +72,14 @@ public final class SourceBlock {
         unsafe self.base.initializeMemory(as: UInt8.self, repeating: 0, count: byteCount)
     }
 
-    /// Replaces the content by bytes that lie elsewhere, and makes room where they need it.
+    /// Replaces the contents with a copy of `bytes`, growing the block if necessary.
     public func fill(with bytes: [UInt8]) {
         self.grow(to: bytes.count, preserving: 0)
         unsafe UnsafeMutableRawBufferPointer(start: self.base, count: self.capacity).copyBytes(from: bytes)
         self.count = bytes.count
     }
 
-    /// Makes room for `capacity` bytes, keeping the first `preserving`.
+    /// Grows the block to `capacity` bytes, keeping the first `preserving` bytes.
     public func grow(to capacity: Int, preserving: Int) {
         guard capacity > self.capacity else { return }
         let memory = UnsafeMutableRawPointer.allocate(byteCount: capacity + Self.padding, alignment: 64)

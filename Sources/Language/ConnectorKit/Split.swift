@@ -1,19 +1,19 @@
 public import CoreTypes
 
-/// A unit of reading: a byte range of a file, later a topic partition.
+/// A unit of input that one reader processes, such as a byte range of a file.
 public struct Split: Hashable, Sendable {
     public let id: SplitID
 
-    /// What is read, as messages name it: a path.
+    /// The name of the resource in messages, such as a path.
     public let resource: String
 
     /// The first position that belongs to the split.
     public let start: Int64
 
-    /// The first position that no longer belongs to it, or nil where the end is found by reading.
+    /// The exclusive end position, or nil if the end is only found by reading.
     public let end: Int64?
 
-    /// How much work it is, for balance and progress: bytes on disk.
+    /// The size on disk in bytes, which is used for load balancing and progress reporting.
     public let weightBytes: Int64
 
     public init(id: SplitID, resource: String, start: Int64, end: Int64?, weightBytes: Int64) {
@@ -25,13 +25,15 @@ public struct Split: Hashable, Sendable {
     }
 }
 
-/// How a source must cut what it delivers.
+/// The rule by which a source divides its data into blocks.
 public enum Framing: Hashable, Sendable {
-    /// Blocks hold whole lines: a block ends behind a `\n` or at the end of the resource. A split owns the lines that
-    /// begin in it, so that each line of a resource is delivered exactly once whatever the splits are.
+    /// Blocks contain whole lines, so each block ends after a `\n` or at the end of the resource.
+    ///
+    /// A split owns the lines that start in it, so every line is delivered exactly once regardless of the split
+    /// boundaries.
     case lines(lengthLimit: Int)
-    /// Blocks are cut anywhere; splits cover whole resources.
+    /// Blocks may end anywhere, and each split covers a whole resource.
     case stream
-    /// A block is a whole resource, at most `lengthLimit` bytes.
+    /// Each block is a whole resource of at most `lengthLimit` bytes.
     case whole(lengthLimit: Int)
 }

@@ -1,6 +1,6 @@
-/// What the place of a split says of all of its records.
+/// The metadata that the location of a split gives to all of its records.
 public struct SplitPlace: Hashable, Sendable {
-    /// A field that records have where they don't have it themselves.
+    /// A field that is added to records that do not have it themselves.
     public struct Field: Hashable, Sendable {
         public let name: String
         public let value: String
@@ -14,13 +14,13 @@ public struct SplitPlace: Hashable, Sendable {
     /// The path of the file.
     public let file: String
 
-    /// Each name once.
+    /// The fields, which have unique names.
     public let fields: [Field]
 
     /// The fields that the path names without giving them a value.
     package var emptyFields: [String] = []
 
-    /// False for a pipe, which can be read only once.
+    /// Whether the split can be read more than once, which is false for a pipe.
     package var isRepeatable = true
 
     /// The types that the engine inferred for all splits of the source.
@@ -34,7 +34,7 @@ public struct SplitPlace: Hashable, Sendable {
     }
 }
 
-/// Carries an object of the engine, whose type the connectors don't know.
+/// An opaque reference to an engine object whose type is not visible to connectors.
 package struct SchemaReference: Hashable, Sendable {
     package let object: any AnyObject & Sendable
 

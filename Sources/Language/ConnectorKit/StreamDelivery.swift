@@ -1,34 +1,36 @@
-/// A sink of a stream that can also take whole checkpoints, each exactly once.
+/// A stream sink that can also deliver the output of each checkpoint exactly once.
 ///
-/// The engine keeps what a checkpoint's records are until they are delivered, and delivers the checkpoints of a sink in
-/// their order; the sink keeps a *marker* beside its output that says up to which checkpoint it has come, and moves both in
-/// one step.
+/// The engine retains a checkpoint's records until they are delivered, and delivers checkpoints in order. The sink
+/// stores a *marker* with the number of the last delivered checkpoint, and commits the marker and the output
+/// atomically.
 public protocol ExactlyOnceSink: StreamSink {
-    /// What the program asked for; nil: it leaves that to the engine.
+    /// Whether the program requested exactly-once delivery, or nil if it leaves the choice to the engine.
     var wantsExactlyOnce: Bool? { get }
 
-    /// Makes what delivers checkpoints under an identity; connects to nothing yet.
+    /// Creates the object that delivers checkpoints under an identity, without connecting yet.
     func makeDelivery(_ identity: DeliveryIdentity) throws(ConnectorError) -> any StreamDelivery
 }
 
-/// A sink that cannot take every record.
+/// A sink that cannot accept every record.
 package protocol ValidatingSink: ExactlyOnceSink {
-    /// Refuses records before they enter a checkpoint, which could never be delivered otherwise.
+    /// Rejects invalid records before they enter a checkpoint, since that checkpoint could never be delivered.
     func validate(_ records: OutputBlock, from first: Int) throws(ConnectorError)
 }
 
 /// A delivery that writes a checkpoint in several transactions.
 package protocol PartialDelivery: StreamDelivery {
-    /// The checkpoint of which `open` found only a part delivered.
+    /// The checkpoint that `open` found to be only partially delivered.
     var partialCheckpoint: Int64? { get }
 }
 
-/// Who delivers: the same in every run of a job and for one sink of it only.
+/// The identity under which a sink delivers output.
+///
+/// It is unique to one sink and stable across runs of the job.
 public struct DeliveryIdentity: Hashable, Sendable {
-    /// Fences: the outside system refuses whoever used it before.
+    /// The ID used for fencing, which makes the external system reject its previous holder.
     public let transactionalID: String
 
-    /// Where the marker is kept.
+    /// The group in which the marker is stored.
     public let markerGroup: String
 
     public init(transactionalID: String, markerGroup: String) {
@@ -37,56 +39,62 @@ public struct DeliveryIdentity: Hashable, Sendable {
     }
 }
 
-/// Delivers checkpoints of one sink.
+/// The exactly-once delivery of checkpoints to one sink.
 ///
-/// ## Order of calls
-/// `open`, `deliver` and `renew` in any order, at last `close`, exactly once. All calls but `interrupt` come from one thread at
-/// a time; they wait for the outside system, within time limits of the connector's own.
+/// ## Call sequence
+/// `open`, `deliver` and `renew` may be called in any order, and `close` is called last, exactly once. All calls except
+/// `interrupt` come from one thread at a time. They block on the external system, subject to the connector's timeouts.
 ///
-/// - Important: After an error nobody may assume that a checkpoint was delivered, or that it wasn't: deliver it again, here
-///   or elsewhere, and the marker decides.
+/// - Important: After an error, it is unknown whether the checkpoint was delivered. Deliver it again, from any process,
+///   and the marker prevents duplicates.
 public protocol StreamDelivery: AnyObject {
-    /// Fences whoever delivered under this identity before, whose unfinished delivery comes to nothing, then reads the marker.
+    /// Fences the previous holder of this identity, aborting its unfinished delivery, and then reads the marker.
     ///
-    /// `deliver` does so by itself where it has to.
+    /// `deliver` calls this automatically if necessary.
     ///
-    /// - Returns: The checkpoint delivered last; nil: none, or the outside system has forgotten it.
+    /// - Returns: The last delivered checkpoint, or nil if there is none or the marker has expired in the external
+    ///   system.
     func open() throws(ConnectorError) -> Int64?
 
-    /// Delivers a checkpoint's records and moves the marker to it, both or neither.
+    /// Atomically delivers a checkpoint's records and advances the marker to it.
     ///
-    /// Checkpoints are numbered from 1. `recorded` is the newest one that the engine knows to be delivered; nil: none, or it
-    /// doesn't insist. `records` answers the next records, nil behind the last; the block may be the same one every time.
-    /// It isn't called where nothing is to be delivered.
+    /// Checkpoints are numbered from 1. `recorded` is the newest checkpoint that the engine knows was delivered, or nil
+    /// if there is none or it need not be verified. `records` returns the next block of records, or nil at the end, and
+    /// may reuse the same block. It is not called if nothing needs to be delivered.
     func deliver(
         checkpoint: Int64,
         recorded: Int64?,
         records: () throws(ConnectorError) -> OutputBlock?
     ) throws(ConnectorError) -> DeliveryOutcome
 
-    /// Moves the marker to where it stands: outside systems forget what nobody moves, and identities that nobody uses.
+    /// Rewrites the marker with its current value, because external systems expire unused markers and identities.
     ///
-    /// Does nothing where nothing was ever delivered.
+    /// It does nothing if no checkpoint has ever been delivered.
     func renew() throws(ConnectorError)
 
-    /// Has the call that is under way, and every later one, end with an error soon; called from any thread.
+    /// Makes the current call and all later calls fail promptly.
+    ///
+    /// It may be called from any thread.
     func interrupt()
 
-    /// Gives up what isn't delivered.
+    /// Closes the delivery, abandoning anything that has not been delivered.
     func close()
 }
 
-/// What became of a checkpoint's records; only `delivered` wrote any.
+/// The result of delivering a checkpoint.
+///
+/// Records were written only if it is `delivered`.
 public enum DeliveryOutcome: Hashable, Sendable {
     case delivered
 
-    /// The marker stands at this checkpoint.
+    /// The marker is already at this checkpoint.
     case wasDelivered
 
-    /// The engine has recorded a delivery, and the outside system knows of none, or of older ones only: it forgot the marker,
-    /// or it is another system.
+    /// The engine has recorded a delivery, but the external system has no marker or an older one.
+    ///
+    /// Either the marker has expired or this is a different system.
     case markerMissing
 
-    /// A later checkpoint was delivered: this one belongs to a past that was restored.
+    /// A later checkpoint was already delivered, which means that the job was restored from an older state.
     case markerAbove(Int64)
 }

@@ -1,42 +1,48 @@
-/// Takes the results of a job that goes on.
+/// A destination for the output of a streaming job.
 public protocol StreamSink: Sendable {
-    /// What it is called in plans, summaries and messages; never contains a secret.
+    /// The name of the sink in plans, summaries and messages.
+    ///
+    /// It must not contain secrets.
     var summary: String { get }
 
-    /// How its writers want records.
+    /// The record form that the sink's writers expect.
     var recordForm: OutputForm { get }
 
-    /// Whether what its writers take may be seen before it is committed; true where nothing is said.
+    /// Whether written records may be visible before they are committed.
+    ///
+    /// The default is true.
     var showsAtOnce: Bool { get }
 
-    /// Checks, before the job starts, that it can be written; may wait for the outside system, within a time limit of its
-    /// own.
+    /// Checks that the sink is writable before the job starts.
+    ///
+    /// It may block on the external system, with its own timeout.
     func prepareStream() throws(ConnectorError)
 
-    /// As ``prepareStream()``, for a job that goes on from a checkpoint: what it wrote before is to stay.
+    /// Prepares the sink like ``prepareStream()`` for a job that resumes from a checkpoint, keeping its earlier output.
     ///
-    /// `tokens`: What ``commitEpoch(_:)`` will be called with next: what the checkpoint counts as written.
+    /// `tokens` identifies the output that the checkpoint includes, and is passed to ``commitEpoch(_:)`` next.
     func resumeStream(keeping tokens: [String]) throws(ConnectorError)
 
-    /// The newest checkpoint whose output is visible already, that of these tokens left out; nil: there is none, or it can't
-    /// be told.
+    /// Returns the newest checkpoint with visible output, ignoring that of `tokens`, or nil if there is none or it is
+    /// unknown.
     func newestEpoch(besides tokens: [String]) throws(ConnectorError) -> Int64?
 
-    /// Makes what writers ended with ``StreamWriter/endEpoch(_:)`` visible, now that its checkpoint exists.
+    /// Makes the output that writers ended with ``StreamWriter/endEpoch(_:)`` visible, once its checkpoint is complete.
     ///
-    /// Comes again after a crash, and in the order of checkpoints: what was committed before is left as it is.
+    /// Calls are made in checkpoint order and are repeated after a crash. Output that is already committed must be left
+    /// unchanged.
     func commitEpoch(_ tokens: [String]) throws(ConnectorError)
 
-    /// The job has come to its end, and everything is committed.
+    /// Notifies the sink that the job has finished and all output is committed.
     func endStream() throws(ConnectorError)
 
-    /// The job failed or was cancelled without a checkpoint: what isn't committed is removed, as far as it can be.
+    /// Removes as much uncommitted output as possible after the job failed or was cancelled without a checkpoint.
     func abortStream()
 
-    /// Makes the writer of one subtask.
+    /// Creates the writer for one subtask.
     ///
-    /// `wake` is called from any thread, any number of times, when a full writer may have room again or a flush may have
-    /// come to its end.
+    /// The writer calls `wake`, from any thread and any number of times, when it may have free capacity again or a
+    /// flush may have completed.
     func makeStreamWriter(
         subtask: Int,
         content: SinkContent,
@@ -53,41 +59,45 @@ extension StreamSink {
     public func abortStream() {}
 }
 
-/// What a sink is handed for each record.
+/// The form in which records are passed to a sink.
 public enum OutputForm: Hashable, Sendable {
-    /// A value that is a whole line with its end; no key.
+    /// Each record is a complete line, including its terminator, and has no key.
     case lines
-    /// A key and a value apart.
+    /// Each record has a separate key and value.
     case messages
 }
 
-/// Delivers the records of one subtask.
+/// A writer that delivers the records of one subtask.
 ///
-/// ## Order of calls
-/// `write` and `flush` in any order, at last `close`, exactly once. All calls come from one thread, one at a time, and none
-/// of them waits for anything but a local disk.
+/// ## Call sequence
+/// `write` and `flush` may be called in any order, and `close` is called last, exactly once. All calls come from one
+/// thread, one at a time, and must not block on anything except a local disk.
 public protocol StreamWriter: AnyObject {
-    /// Takes records, in order, from the one numbered `first` on.
+    /// Accepts records in order, starting at index `first`.
     ///
-    /// - Returns: How many it took: fewer where it is full, and it wakes the subtask when that changes.
-    /// - Throws: A record can't be delivered, this one or one of those taken before.
+    /// - Returns: The number of records accepted. A full writer accepts fewer and wakes the subtask when it has
+    ///   capacity.
+    /// - Throws: An error if any record from this call or an earlier one cannot be delivered.
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int
 
-    /// Sees to it that everything taken before is delivered.
+    /// Flushes all records that were accepted so far.
     ///
-    /// - Returns: Whether all of it is; otherwise it is called again when it wakes the subtask.
-    /// - Throws: As ``write(_:from:)``.
+    /// - Returns: Whether all of them have been delivered. If not, it is called again after the writer wakes the
+    ///   subtask.
+    /// - Throws: The same errors as ``write(_:from:)``.
     func flush() throws(ConnectorError) -> Bool
 
-    /// What was taken so far belongs to this checkpoint, what comes is the next one's; ``flush()`` was true before.
+    /// Ends the output of a checkpoint, after ``flush()`` has returned true.
     ///
-    /// - Returns: What the sink needs to make it visible once the checkpoint exists; nothing where it is visible already.
+    /// Later records belong to the next checkpoint.
+    ///
+    /// - Returns: The tokens that the sink needs to commit this output, or an empty array if it is already visible.
     func endEpoch(_ checkpoint: Int64) throws(ConnectorError) -> [String]
 
-    /// What hinders delivery at present without ending it; nil: nothing.
+    /// A description of a non-fatal problem that currently delays delivery, or nil if there is none.
     var warning: String? { get }
 
-    /// Gives up what isn't delivered.
+    /// Closes the writer, abandoning anything that has not been delivered.
     func close()
 }
 
@@ -96,23 +106,23 @@ extension StreamWriter {
     public var warning: String? { nil }
 }
 
-/// Records on their way to a sink, in one run of bytes.
+/// A contiguous buffer of records for a sink.
 ///
-/// One subtask owns a block and uses it again.
+/// One subtask owns a block and reuses it.
 @safe
 public final class OutputBlock {
-    /// Where a record lies: its key, its value, and its headers, which extend to the start of the next record.
+    /// The location of a record: its key, its value, and its headers, which extend to the start of the next record.
     private struct Entry {
         let start: Int
-        /// -1: no key.
+        /// The length of the key, or -1 if there is none.
         let keyCount: Int
-        /// -1: no value, a tombstone.
+        /// The length of the value, or -1 for a tombstone.
         let valueCount: Int
-        /// `Int64.min`: none.
+        /// The timestamp, or `Int64.min` if there is none.
         let timestamp: Int64
     }
 
-    /// In one place, since each access to a field of a class is checked, which would cost as much as a record.
+    /// The block's arrays, grouped because each exclusivity check on a class property costs as much as adding a record.
     private struct Storage {
         var bytes: [UInt8] = []
         var entries: [Entry] = []
@@ -149,19 +159,21 @@ public final class OutputBlock {
 
     public var count: Int { self.storage.entries.count }
 
-    /// Bytes of all keys and values.
+    /// The total size of all keys and values in bytes.
     public var byteCount: Int { self.storage.bytes.count }
 
     public func append(key: UnsafeRawBufferPointer?, value: UnsafeRawBufferPointer?, timestamp: Int64?) {
         unsafe self.storage.append(key: key, value: value, timestamp: timestamp)
     }
 
-    /// Appends records without keys, whose values lie one behind the other and have so many bytes each.
+    /// Appends records without keys, whose values are stored consecutively with the lengths in `counts`.
     package func append(values: UnsafeRawBufferPointer, counts: [Int], timestamp: Int64) {
         unsafe self.storage.append(values: values, counts: counts, timestamp: timestamp)
     }
 
-    /// Gives the last record headers, which are encoded as ``MessageHeaders``; only sinks of messages take them.
+    /// Attaches headers, encoded as ``MessageHeaders``, to the last record.
+    ///
+    /// Only message sinks use them.
     package func appendHeaders(_ headers: UnsafeRawBufferPointer) {
         precondition(!self.storage.entries.isEmpty, "headers belong to a record")
         unsafe self.storage.bytes.append(contentsOf: headers)
@@ -177,7 +189,7 @@ public final class OutputBlock {
         }
     }
 
-    /// Takes back all records but the first so many.
+    /// Discards all but the first `count` records.
     public func truncate(to count: Int) {
         guard count < self.storage.entries.count else { return }
         self.storage.bytes.removeLast(self.storage.bytes.count - self.storage.entries[count].start)
@@ -205,7 +217,7 @@ public final class OutputBlock {
         }
     }
 
-    /// Calls `body` with all bytes of the records from `first` on: for sinks of lines.
+    /// Calls `body` with the contiguous bytes of all records starting at `first`, for line-oriented sinks.
     public func withBytes<Result>(from first: Int, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
         let start = first < self.storage.entries.count ? self.storage.entries[first].start : self.storage.bytes.count
         return unsafe self.storage.bytes.withUnsafeBytes { bytes in

@@ -1,44 +1,48 @@
 public import CoreTypes
 
-/// A source that goes on: topics, logs that grow.
+/// A source of streaming data, such as a topic or a growing log.
 ///
-/// Its splits (topic partitions) have names that stay the same, and positions at which reading can be taken up again.
+/// Its splits, such as topic partitions, have stable names and positions from which reading can resume.
 public protocol StreamSource: Source {
-    /// Lists the splits that are there now, each with the position at which a job that never read it begins.
+    /// Lists the current splits, each with the position at which a new job starts reading it.
     ///
-    /// Called when a job starts anew; may wait for the outside system, within a time limit of its own.
+    /// It is called when a job starts without a checkpoint. It may block on the external system, with its own timeout.
     ///
-    /// - Throws: Nothing is there, or the system can't be reached; no state is left behind.
+    /// - Throws: An error if there are no splits or the system is unreachable. A failed call has no side effects.
     func discoverSplits() throws(ConnectorError) -> [StreamSplit]
 
-    /// As ``discoverSplits()``, for a job that has begun, now or in an earlier run.
+    /// Lists the current splits like ``discoverSplits()``, for a job that has already started in this or an earlier
+    /// run.
     ///
-    /// A split that the job doesn't know has appeared since: its position is that of its first record, wherever new jobs
-    /// begin.
+    /// A split that the job does not know is new, so its position is that of its first record, regardless of where new
+    /// jobs start.
     func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit]
 
-    /// Whether it ends by itself, as what is piped into a program does.
+    /// Whether the source has an end, as piped input does.
     var isBounded: Bool { get }
 
-    /// Milliseconds after which somebody looks for new splits again.
+    /// The interval in milliseconds between checks for new splits.
     var discoveryMilliseconds: Int64 { get }
 
-    /// Takes note of the splits that an earlier run knew, and how far it read them, before it is asked for any.
+    /// Passes the splits and positions of an earlier run to the source, before it is asked to list any splits.
     func recall(_ splits: [StreamSplit])
 
-    /// The same source, which says what it waits for while it looks for splits: `tell` is called from any thread, any number of
-    /// times, with a sentence without its end.
+    /// Returns a copy of the source that reports what it is waiting for during split discovery.
+    ///
+    /// It calls `tell` from any thread, any number of times, with a sentence without a full stop.
     func telling(_ tell: @escaping @Sendable (String) -> Void) -> any StreamSource
 
-    /// Makes the reader of one subtask; it reads nothing before splits are added to it.
+    /// Creates the reader for one subtask, which reads nothing until splits are added to it.
     ///
-    /// `wake` is called from any thread, any number of times, when there may be something to poll again.
+    /// The reader calls `wake`, from any thread and any number of times, when there may be new data to poll.
     func makeStreamReader(wake: @escaping @Sendable () -> Void) throws(ConnectorError) -> any StreamReader
 
-    /// Makes what tells, while a job runs, whether its positions still name the records that it read; nil: they always do.
+    /// Creates a checker that verifies that a running job's positions still refer to the records that it read.
+    ///
+    /// The result is nil if positions always remain valid.
     func makeWitness() -> (any StreamWitness)?
 
-    /// What people know a split by.
+    /// Returns the human-readable name of a split.
     func title(ofSplit name: String) -> String
 }
 
@@ -61,17 +65,17 @@ package protocol RetainingSource: StreamSource {
     func acknowledge(_ positions: [StreamSplit]) throws(ConnectorError)
 }
 
-/// A part of a stream whose records have an order, and a position in it.
+/// An ordered partition of a stream, with a position in it.
 public struct StreamSplit: Hashable, Sendable {
-    /// What it is called in checkpoints and messages, as long as it exists: `clicks/3`.
+    /// The stable name of the split in checkpoints and messages, such as `clicks/3`.
     public let name: String
 
     /// The position of the next record to read.
     public let position: Int64
 
-    /// The time of the last record that was read, the one before `position`; nil: it has none, or none was read.
+    /// The timestamp of the last record read, just before `position`, or nil if it has none or no record was read.
     ///
-    /// By it a source may tell whether the records are still the ones that were read.
+    /// A source can use it to detect that the records have been replaced.
     public let recordTime: Int64?
 
     public init(name: String, position: Int64, recordTime: Int64? = nil) {
@@ -81,61 +85,72 @@ public struct StreamSplit: Hashable, Sendable {
     }
 }
 
-/// Tells whether the records that a job has read are still where they were.
+/// A checker that verifies that the records that a job has read are still at the same positions.
 ///
-/// All calls come from one thread, one at a time, at last `close`.
+/// All calls come from one thread, one at a time, and `close` is called last.
 public protocol StreamWitness: AnyObject {
-    /// Looks for the last records that were read of some splits; may wait for the outside system, within a time limit of its own.
+    /// Looks up the last record read from each split.
     ///
-    /// - Returns: Whether they were seen, or a sign that the system has dropped them by its own rules; otherwise nothing can be told at
-    ///   present.
-    /// - Throws: Other records are there.
+    /// It may block on the external system, with its own timeout.
+    ///
+    /// - Returns: True if the records were found or the system has evidently removed them under its retention rules,
+    ///   and
+    ///   false if the result is currently unknown.
+    /// - Throws: An error if different records are at those positions.
     func check(_ splits: [StreamSplit]) throws(ConnectorError) -> Bool
 
     func close()
 }
 
-/// Reads any number of splits for one subtask.
+/// A reader of any number of splits for one subtask.
 ///
-/// ## Order of calls
-/// `add` and `poll` in any order, at last `close`, exactly once. All calls come from one thread, one at a time, and none
-/// of them waits for the outside system.
+/// ## Call sequence
+/// `add` and `poll` may be called in any order, and `close` is called last, exactly once. All calls come from one
+/// thread,
+/// one at a time, and must not block on the external system.
 public protocol StreamReader: AnyObject {
-    /// Begins to read splits at their positions; messages name them by how many were added before.
+    /// Starts reading splits at their positions.
+    ///
+    /// A ``StreamMessage`` identifies its split by the order of addition.
     func add(_ splits: [StreamSplit]) throws(ConnectorError)
 
-    /// Stops or resumes the delivery of a split's messages, so that one that is far ahead waits for the others.
+    /// Pauses or resumes a split, so that a split that is far ahead can wait for the others.
     ///
-    /// Messages of it that were fetched already may still come once.
+    /// Messages that were already fetched may still be delivered once after the split is paused.
     func setPaused(_ split: Int, _ isPaused: Bool) throws(ConnectorError)
 
-    /// Replaces the block's content by messages that are there now, none where there are none.
+    /// Replaces the block's contents with the messages that are available now, if any.
     ///
-    /// The messages of a split come in the order of their positions.
+    /// The messages of a split are delivered in position order.
     func poll(into block: MessageBlock) throws(ConnectorError)
 
-    /// The position behind the newest record of a split, as far as it is known; nil: not yet.
+    /// Returns the position after the newest known record of a split, or nil if it is not known yet.
     ///
-    /// A split that is read to its end answers the position behind the last message that was polled, or at which reading
-    /// began, even where the system counts something of its own behind it.
+    /// For a split that has been read to its end, this is the position after the last polled message, or the start
+    /// position. That holds even if the system has internal entries after that message.
     func endPosition(of split: Int) -> Int64?
 
-    /// How far reading a split has come; a silent split is idle only once it has caught up.
+    /// Returns the reading progress of a split.
+    ///
+    /// A split without new records is idle only once it has caught up.
     func advance(of split: Int) -> SplitAdvance
 
-    /// Whether nothing will ever come again, of a source that ends by itself.
+    /// Whether a bounded source has delivered all of its records.
     var hasEnded: Bool { get }
 
-    /// What hinders reading at present without ending it, such as a broker that can't be reached, for those who ask why a
-    /// job is slow; nil: nothing.
+    /// A description of a non-fatal problem that currently delays reading, such as an unreachable broker, or nil.
+    ///
+    /// It is shown to users who ask why a job is slow.
     var warning: String? { get }
 
-    /// The value of a header of a message of the last poll, the last one of that name; nil where it has none.
+    /// Returns the value of the last header with this name in a message from the last poll, or nil if there is none.
     ///
-    /// Its bytes are valid as long as the message's.
+    /// The bytes are valid as long as the message is.
     func header(_ name: UnsafeRawBufferPointer, of message: StreamMessage) -> UnsafeRawBufferPointer?
 
-    /// Tells the outside system, for those who watch it, up to where a checkpoint has come; failures are logged there.
+    /// Publishes a checkpoint's positions to the external system for monitoring.
+    ///
+    /// The reader logs any failure.
     func publish(_ positions: [StreamSplit])
 
     func close()
@@ -147,33 +162,33 @@ extension StreamReader {
     public func header(_ name: UnsafeRawBufferPointer, of message: StreamMessage) -> UnsafeRawBufferPointer? { nil }
 }
 
-/// One record of a stream, in memory of its reader.
+/// One record of a stream, stored in memory that its reader owns.
 @safe
 public struct StreamMessage {
-    /// Nil for a tombstone.
+    /// The value, or nil for a tombstone.
     public let value: UnsafeRawBufferPointer?
 
-    /// Nil where it has none.
+    /// The key, or nil if there is none.
     public let key: UnsafeRawBufferPointer?
 
-    /// Milliseconds since 1970; nil where the system keeps none.
+    /// The timestamp in milliseconds since 1970, or nil if the system does not record one.
     public let timestamp: Int64?
 
-    /// Its position in the split; the next may be more than one further.
+    /// The position in the split.
+    ///
+    /// Positions are not necessarily consecutive.
     public let position: Int64
 
-    /// The number of its split in the order they were added to the reader.
+    /// The index of the split, in the order in which splits were added to the reader.
     public let split: Int
 
-    /// By which its reader finds it again; nil where it needn't.
+    /// An opaque pointer with which the reader can find the message again, or nil if it needs none.
     public let handle: UnsafeMutableRawPointer?
 
-    /// Whether the value is in the engine's own encoding, and not in the format of the stream.
+    /// Whether the value is in the engine's internal encoding instead of the stream's format.
     package var isEncodedValue = false
 
-    /// The length limit that the record exceeds, if the value is only its beginning.
-    ///
-    /// It is 0 otherwise.
+    /// The length limit that the record exceeds if the value was truncated, and 0 otherwise.
     package var exceededLimit: Int32 = 0
 
     public init(
@@ -193,15 +208,15 @@ public struct StreamMessage {
     }
 }
 
-/// Messages that a stream reader hands over at once; their bytes stay its own.
+/// A batch of messages from a stream reader, which retains ownership of their bytes.
 ///
-/// The bytes are valid until the next `poll` into any block of that reader, or its `close`. Nothing behind a message's
-/// last byte may be read.
+/// The bytes are valid until the reader's next `poll` into any block, or its `close`. Memory after the last byte of a
+/// message must not be read.
 ///
-/// One subtask owns a block and uses it again for every poll.
+/// One subtask owns a block and reuses it for every poll.
 @safe
 public final class MessageBlock {
-    /// The first message; `count` of them are initialised.
+    /// The storage for the messages, of which the first `count` are initialised.
     private let messages: UnsafeMutablePointer<StreamMessage>
     public let capacity: Int
     public private(set) var count = 0
@@ -223,7 +238,9 @@ public final class MessageBlock {
         return unsafe self.messages[index]
     }
 
-    /// Adds a message; the block mustn't be full.
+    /// Adds a message.
+    ///
+    /// The block must not be full.
     public func append(_ message: StreamMessage) {
         precondition(self.count < self.capacity, "a block has room")
         unsafe (self.messages + self.count).initialize(to: message)

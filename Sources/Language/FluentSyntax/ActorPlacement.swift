@@ -1,14 +1,14 @@
-/// Where the actors of a type are, and how many there may be.
+/// The placement of an actor type, which determines how many instances it can have.
 package enum ActorPlacement: String, CaseIterable, Sendable {
-    /// One in the cluster.
+    /// One instance in the whole cluster.
     case singleton
 
-    /// One for each key.
+    /// One instance for each key.
     case keyed
 
-    /// As many as are spawned.
+    /// Any number of explicitly spawned instances.
     case anywhere
 
-    /// Whether their states outlast processes where the type doesn't say.
+    /// Whether actors with this placement are durable by default.
     package var isDurable: Bool { self != .anywhere }
 }

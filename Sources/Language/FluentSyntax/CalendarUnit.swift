@@ -2,7 +2,7 @@
 package enum CalendarUnit: String, CaseIterable, Sendable {
     case millisecond, second, minute, hour, day, week, month, quarter, year
 
-    /// Accepts the singular and the plural.
+    /// Parses the name of a unit in the singular or plural.
     package init?(name: String) {
         self.init(rawValue: name.hasSuffix("s") ? String(name.dropLast()) : name)
     }

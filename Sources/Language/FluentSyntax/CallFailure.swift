@@ -1,6 +1,8 @@
 /// The reason why a call to a service failed, in the form in which `catch` receives it.
 package struct CallFailure: Error, Hashable, Sendable {
-    /// The raw value is the `:error` of the caught map, and it is stored in journals.
+    /// The kind of failure.
+    ///
+    /// The raw value is the `:error` of the caught map and is stored in journals.
     package enum Kind: String, Sendable {
         case noSuchService = "no-such-service"
         case noSuchOperation = "no-such-operation"

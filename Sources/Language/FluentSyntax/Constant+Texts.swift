@@ -1,6 +1,6 @@
-/// What messages say of a value, and what a value says.
+/// Textual descriptions of constants, for error messages and options.
 extension Constant {
-    /// Its type as messages write it.
+    /// The name of the value's type in error messages.
     package var typeName: String {
         switch self {
         case .nil: TypeName.nil
@@ -20,7 +20,7 @@ extension Constant {
         }
     }
 
-    /// A number itself, or what it is.
+    /// A description for error messages: the value if it is a number, and otherwise its type.
     var foundText: String {
         switch self {
         case .integer(let value): "\(value)"
@@ -31,7 +31,7 @@ extension Constant {
         }
     }
 
-    /// The text of a string, symbol or keyword: interchangeable as option values.
+    /// The text of a string, symbol or keyword, which are interchangeable as option values.
     package var optionText: String? {
         switch self {
         case .string(let bytes): String(decoding: bytes, as: UTF8.self)

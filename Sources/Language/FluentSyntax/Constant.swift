@@ -1,9 +1,9 @@
-/// A value outside any machine: literals of a program, captured values that travel with a lambda, results.
+/// A value that exists outside a virtual machine, such as a literal, a value captured by a lambda, or a result.
 package indirect enum Constant: Hashable, Sendable {
     case `nil`
     case boolean(Bool)
     case integer(Int64)
-    /// Beyond 64 bits: its digits, behind a minus or none, without zeros in front.
+    /// An integer wider than 64 bits, as decimal digits with an optional minus sign and no leading zeros.
     case longInteger(String)
     case float(Double)
     case string([UInt8])
@@ -11,11 +11,11 @@ package indirect enum Constant: Hashable, Sendable {
     case keyword(String)
     case regex(String)
     case list([Constant])
-    /// Insertion order; keys are distinct.
+    /// A map with distinct keys, in insertion order.
     case map([ConstantEntry])
-    /// Insertion order; distinct.
+    /// A set of distinct values, in insertion order.
     case set([Constant])
-    /// A builtin as a value: `sum` in `:combiner sum`.
+    /// A builtin used as a value, such as `sum` in `:combiner sum`.
     case builtin(Builtin)
     case function(Closure)
     /// A source or sink: `(distributed-files "…" :format 'csv)`.
@@ -32,12 +32,12 @@ package struct ConstantEntry: Hashable, Sendable {
     }
 }
 
-/// A lambda with everything it needs to run elsewhere.
+/// A lambda with everything that it needs to run in another process.
 package struct Closure: Hashable, Sendable {
     package let lambda: Lambda
-    /// One for each of `lambda.captured`, in that order.
+    /// The values of `lambda.captured`, in the same order.
     package let captured: [Constant]
-    /// Every global that the lambda, or what it calls, refers to.
+    /// Every global that the lambda refers to, directly or through the functions that it calls.
     package let globals: [String: Constant]
 
     package init(lambda: Lambda, captured: [Constant], globals: [String: Constant]) {
@@ -46,7 +46,7 @@ package struct Closure: Hashable, Sendable {
         self.globals = globals
     }
 
-    /// Closures are equal when they stem from the same place and captured the same.
+    /// Returns whether two closures come from the same source location and captured equal values.
     package static func == (left: Closure, right: Closure) -> Bool {
         left.lambda.range == right.lambda.range && left.captured == right.captured
     }
@@ -57,9 +57,9 @@ package struct Closure: Hashable, Sendable {
     }
 }
 
-/// A call of a source or sink constructor, its arguments evaluated.
+/// A call of a source or sink constructor, with its arguments evaluated.
 package struct ConnectorCall: Hashable, Sendable {
-    /// As written: `distributed-files`, `stdout`.
+    /// The constructor's name as written, such as `distributed-files` or `stdout`.
     package let name: String
     package let arguments: [Constant]
     package let options: [ConnectorOption]

@@ -1,4 +1,4 @@
-/// The constructors of distributed data, whose names are shared by all programs of a cluster.
+/// The constructors of distributed data structures, whose names are shared by all programs in a cluster.
 package enum DataForm: String, CaseIterable, Sendable {
     case map = "distributed-map"
     case queue = "distributed-queue"
@@ -6,25 +6,25 @@ package enum DataForm: String, CaseIterable, Sendable {
     case counter = "distributed-counter"
     case set = "distributed-set"
 
-    /// Bytes of a name.
+    /// The maximum length of a name in bytes.
     package static let nameBytesLimit = 100
 
-    /// For so long a call is tried, and a lock stays with whoever does nothing, where nobody says.
+    /// The default timeout of a call, and the default lease of a lock.
     package static let timeoutMilliseconds: Int64 = 30_000
 
-    /// How often an item is given out, where nobody says.
+    /// The default maximum number of deliveries of a queue item.
     package static let attempts: Int64 = 5
 
-    /// The highest `:replication`, which is the number of nodes that a cluster may have.
+    /// The maximum `:replication`, which is the maximum number of nodes in a cluster.
     package static let replicationLimit = 4_096
 
-    /// What is wrong with a part of a call, and what to do.
+    /// A problem with part of a call, with advice on fixing it.
     package struct Problem: Error {
         package let message: String
         package let help: String
     }
 
-    /// What messages call its values.
+    /// The name of this data structure in error messages.
     package var noun: String {
         switch self {
         case .map: TypeName.distributedMap
@@ -55,7 +55,7 @@ package enum DataForm: String, CaseIterable, Sendable {
 
     // MARK: Values
 
-    /// - Returns: Nil where it is a name.
+    /// Returns the problem with a name, or nil if it is valid.
     package func problem(withName name: Constant) -> Problem? {
         guard let text = name.optionText else {
             return self.refusing("\(self.rawValue) needs a name, found \(name.foundText)")
@@ -66,7 +66,7 @@ package enum DataForm: String, CaseIterable, Sendable {
         return nil
     }
 
-    /// - Returns: Nil where the option may have this value.
+    /// Returns the problem with an option's value, or nil if it is valid.
     package func problem(withOption name: String, _ value: Constant) -> Problem? {
         switch name {
         case "consistency":
@@ -93,7 +93,7 @@ package enum DataForm: String, CaseIterable, Sendable {
         }
     }
 
-    /// The problem of a strong map that has the option `:replication`.
+    /// The error for a strongly consistent map that has the option `:replication`.
     package static let replicatedStrongMap = Problem(
         message: "the option :replication is for eventually consistent maps",
         help: "add :consistency 'eventual, or leave it out: every voting node stores a strong map"
@@ -105,7 +105,7 @@ package enum DataForm: String, CaseIterable, Sendable {
 }
 
 extension Expression {
-    /// Whether it is a counter, a set, or a map whose consistency is not known to be strong.
+    /// Whether the expression creates a counter, a set, or a map that is not known to be strongly consistent.
     package var mayBeEventual: Bool {
         guard case .connector(let name, _, let options) = self.kind else { return false }
         return switch DataForm(rawValue: name) {
@@ -117,7 +117,7 @@ extension Expression {
 }
 
 extension Builtin {
-    /// Whether it is a builtin of the store that also works on eventually consistent data.
+    /// Whether this store builtin also works on eventually consistent data.
     var acceptsEventual: Bool {
         self.dataForm == .counter || self.dataForm == .set || self == .putEntry || self == .removeEntry
     }

@@ -1,4 +1,4 @@
-/// One thing that is wrong, or doubtful, in a program, at its place.
+/// An error or warning about a program, with its source location.
 package struct Diagnostic: Hashable, Sendable {
     package enum Severity: String, Sendable {
         case error
@@ -7,15 +7,15 @@ package struct Diagnostic: Hashable, Sendable {
 
     package let severity: Severity
 
-    /// A stable, kebab-case name of the kind of problem: `unknown-name`, `argument-count`.
+    /// A stable, kebab-case name for the kind of problem, such as `unknown-name` or `argument-count`.
     package let code: String
 
-    /// What is wrong, in one sentence without a full stop.
+    /// The description of the problem, in one sentence without a full stop.
     package let message: String
 
-    /// What to do about it: a nearest name, a list of right options.
+    /// Advice on fixing the problem, such as a spelling suggestion or the valid options.
     ///
-    /// Empty when there is nothing to say.
+    /// It is empty if there is none.
     package let help: String
 
     package let range: SourceRange

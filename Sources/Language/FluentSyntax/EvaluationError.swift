@@ -1,37 +1,41 @@
-/// Why evaluating an expression failed: the same on every machine that runs the language.
+/// An error in evaluating an expression, which is the same in every implementation of the language.
 ///
-/// Two evaluations agree when their `code`s are equal and they failed at the same `range`.
+/// Two evaluations agree if their `code`s are equal and they failed at the same `range`.
 package struct EvaluationError: Error, Hashable, Sendable {
     package enum Code: Error, Hashable, Sendable {
-        /// `operation` is the builtin's name, or `call`, `emit`, `for`; the other two are names of types as
-        /// ``TypeName`` writes them.
+        /// A value has the wrong type.
+        ///
+        /// `operation` is the builtin's name, or `call`, `emit` or `for`. `expected` and `found` are names from
+        /// ``TypeName``.
         case typeMismatch(operation: String, expected: String, found: String)
         case integerOverflow(operation: String)
         case divisionByZero(operation: String)
         case indexOutOfRange(operation: String, index: Int64, count: Int64)
-        /// A value of the right type that makes no sense there: `(range 0 10 0)`.
+        /// A value has the right type but is invalid, such as the step in `(range 0 10 0)`.
         case invalidArgument(operation: String, reason: String)
         case argumentCount(function: String, expected: Int, found: Int)
-        /// No clause of a `match` fits.
+        /// No clause of a `match` matches the value.
         case noMatch
-        /// `throw`: the value, as `str` prints it.
+        /// A value was thrown with `throw`.
+        ///
+        /// The payload is the value as `str` prints it.
         case thrown(String)
-        /// A global used before its `define` ran.
+        /// A global was used before its `define` ran.
         case undefined(name: String)
         case stepLimit(Int64)
         case memoryLimit(bytes: Int64)
         case callDepthLimit(Int64)
-        /// A regular expression needed more work than is allowed: it backtracks catastrophically.
+        /// A regular expression exceeded its work limit because of catastrophic backtracking.
         case regexLimit
-        /// A parameter without a default that the command line doesn't set.
+        /// A parameter has no default and was not set on the command line.
         case unsetParameter(name: String)
-        /// The work that this belongs to was called off.
+        /// The work that this evaluation belongs to was cancelled.
         case cancelled
-        /// A host function failed: a job that can't be submitted, a wait that failed.
+        /// A host function failed, for example while submitting or waiting for a job.
         case host(message: String)
         /// A call to a service, or to another system, failed.
         case call(CallFailure)
-        /// A job could not read a map, which is no fault of the record.
+        /// A job could not read a map, for a reason that is unrelated to the record.
         case lookupFailed(message: String)
         /// No node that has the data is reachable; the same call may succeed later.
         case unavailable(String)
@@ -47,7 +51,7 @@ package struct EvaluationError: Error, Hashable, Sendable {
 }
 
 extension EvaluationError.Code {
-    /// What to do where a field was asked for in a way that finds none.
+    /// Returns advice for common type mismatches, to be appended to the message.
     private static func advice(expected: String, found: String) -> String {
         switch (expected, found) {
         case (TypeName.namedFields, TypeName.list):
@@ -94,7 +98,7 @@ extension EvaluationError.Code {
         }
     }
 
-    /// Whether it is the program that is wrong, whatever the values are.
+    /// Whether the error is a fault of the program rather than of the values that it processes.
     package var isProgramFault: Bool {
         switch self {
         case .undefined, .unsetParameter, .lookupFailed: true
@@ -102,9 +106,9 @@ extension EvaluationError.Code {
         }
     }
 
-    /// Whether an error of this ``name`` comes of the program's text: what failed so fails again.
+    /// Returns whether an error with this ``name`` is deterministic, so that a retry would fail again.
     ///
-    /// It doesn't of what a program throws, of limits, and of what is outside.
+    /// Thrown values, resource limits and external failures are not considered permanent.
     package static func isPermanent(_ name: String) -> Bool {
         switch name {
         case "type-mismatch", "integer-overflow", "division-by-zero", "index-out-of-range", "invalid-argument",
@@ -114,10 +118,10 @@ extension EvaluationError.Code {
         }
     }
 
-    /// What happened and what to do about it, in one sentence without a full stop.
+    /// A description of the error and how to fix it, in one sentence without a full stop.
     package var message: String { self.message(evaluating: "one record") }
 
-    /// As ``message``, where limits are those of something else than a record: `one key`.
+    /// Returns ``message`` for limits that apply to something other than a record, such as `one key`.
     package func message(evaluating what: String) -> String {
         switch self {
         case .typeMismatch(let operation, let expected, let found):
@@ -184,8 +188,8 @@ package enum TypeName {
     package static let distributedCounter = "a distributed counter"
     package static let distributedSet = "a distributed set"
 
-    /// Of what is asked for a field by its name.
+    /// The expected type when a field is accessed by name.
     package static let namedFields = "a map to find a name in"
-    /// Of what such a field is asked for with.
+    /// The expected type of the key when a field is accessed by name.
     package static let fieldName = "the name of a field"
 }

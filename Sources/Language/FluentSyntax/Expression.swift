@@ -1,40 +1,45 @@
-/// A checked program in a small core language: what the planner analyses and the engine compiles.
+/// An expression in the small core language that the planner analyses and the engine compiles.
 ///
-/// Lowering from ``SyntaxNode`` resolves every name, expands `cond`, `when`, `unless`, `->`, `->>`, `|>`, `do`,
-/// aliases of builtins and several-binding `for`s, so that no other stage knows how they were written.
+/// Lowering from ``SyntaxNode`` resolves every name and expands `cond`, `when`, `unless`, `->`, `->>`, `|>`, `do`,
+/// builtin aliases and `for` with several bindings, so later stages never see those forms.
 package struct Expression: Sendable {
     package indirect enum Kind: Sendable {
         case constant(Constant)
         case variable(Variable)
-        /// A name `define`d at the top level of the program.
+        /// A name that is defined at the top level of the program.
         case global(String)
-        /// Sequential bindings, then the body.
+        /// Sequential bindings, followed by the body.
         case `let`([Binding], body: Expression)
-        /// Functions that may call each other, then the body.
+        /// Mutually recursive functions, followed by the body.
         case letrec([FunctionBinding], body: Expression)
         case `if`(condition: Expression, then: Expression, else: Expression)
-        /// Short-circuit; the deciding value. `(and)` is true, `(or)` is nil.
+        /// A short-circuit operator that returns the deciding value.
+        ///
+        /// `(and)` is true, and `(or)` is nil.
         case and([Expression])
         case or([Expression])
-        /// At least one; the value of the last.
+        /// A non-empty sequence of expressions, whose value is that of the last one.
         case sequence([Expression])
         case lambda(Lambda)
-        /// A call of a function value; `Lambda.name` and `Variable` tell self tail calls.
+        /// A call of a function value.
+        ///
+        /// Self tail calls are recognised by `Lambda.name` and `Variable`.
         case call(function: Expression, arguments: [Expression])
         case builtin(Builtin, arguments: [Expression])
         case list([Expression])
         case map([MapEntry])
-        /// `(for (x xs) body)`: evaluates the body for each element in turn. Its value is the list of the
-        /// body's values, flattened one level per extra binding (`isNested`: the body is the inner `for` of
-        /// the same form); nothing is collected where the value isn't used.
+        /// The loop `(for (x xs) body)`, which evaluates the body for each element in order.
+        ///
+        /// Its value is the list of the body's values, flattened by one level for each extra binding. `isNested` means
+        /// that the body is the inner loop of the same form. Values are not collected if the result is unused.
         case forEach(Variable, sequence: Expression, body: Expression, isNested: Bool)
         case match(Expression, [MatchClause])
         case attempt(body: Expression, handler: CatchClause?, cleanup: Expression?)
         /// A call of a source or sink constructor: `(distributed-files "…" :format 'csv)`.
         case connector(name: String, arguments: [Expression], options: [JobForm.Option])
-        /// `define` at the top level.
+        /// A top-level `define`.
         case define(String, Expression)
-        /// `define-mapreduce` and its relatives: the options as written, lowered but not evaluated.
+        /// A job definition such as `define-mapreduce`, with its options lowered but not evaluated.
         case defineJob(JobForm)
     }
 
@@ -48,9 +53,10 @@ package struct Expression: Sendable {
 }
 
 extension Expression {
-    /// Whether evaluating it names a function, a constant, an actor, an invariant or exact data, and does nothing else.
+    /// Whether the expression only defines a function, a constant, an actor, an invariant or a data structure in the
+    /// store.
     ///
-    /// All such forms before the first other one can be known when that one needs an actor.
+    /// All such forms at the start of a program can be registered before the first other form needs an actor.
     package var onlyDefines: Bool {
         guard case .define(_, let value) = self.kind else { return false }
         return switch value.kind {
@@ -64,7 +70,7 @@ extension Expression {
 
 /// A bound name.
 ///
-/// Two bindings of one name are two variables: `id` is unique within a program.
+/// Two bindings of the same name are distinct variables, because `id` is unique within a program.
 package struct Variable: Hashable, Sendable {
     package let id: Int
     package let name: String
@@ -95,9 +101,9 @@ package struct FunctionBinding: Sendable {
     }
 }
 
-/// A function as written.
+/// A function literal.
 package struct Lambda: Sendable {
-    /// What messages call it: the name it is bound to, or empty.
+    /// The name to which the function is bound, for error messages, or an empty string.
     package let name: String
     package let parameters: [Variable]
     package let body: Expression
@@ -142,18 +148,18 @@ package struct MatchClause: Sendable {
 }
 
 package indirect enum Pattern: Sendable {
-    /// `_`
+    /// The wildcard `_`.
     case any
     case binding(Variable)
-    /// Equal to it, as `=` tells.
+    /// A value that equals the constant under `=`.
     case constant(Constant)
     /// `[a b c]`: a list of exactly this length.
     case list([Pattern])
-    /// `(head a b)`: a list that begins with the symbol `head`, of exactly this length.
+    /// `(head a b)`: a list of exactly this length that starts with the symbol `head`.
     case message(head: String, [Pattern])
-    /// `{:key pattern}`: a map that has these keys; others may be there too.
+    /// `{:key pattern}`: a map that has at least these keys.
     case map([MapPatternEntry])
-    /// `(when pattern guard)`
+    /// `(when pattern guard)`: a pattern with a condition.
     case guarded(Pattern, Expression)
 }
 
@@ -177,7 +183,7 @@ package struct CatchClause: Sendable {
     }
 }
 
-/// A form that defines a job, its option values lowered.
+/// A form that defines a job, with its option values lowered.
 package struct JobForm: Sendable {
     package enum Kind: String, Sendable {
         case mapReduce = "define-mapreduce"
@@ -186,7 +192,7 @@ package struct JobForm: Sendable {
     }
 
     package struct Option: Sendable {
-        /// Without the colon.
+        /// The option's name, without the colon.
         package let name: String
         package let value: Expression
 
@@ -216,7 +222,9 @@ package struct Program: Sendable {
     package let source: SourceFile
     package let forms: [Expression]
 
-    /// Whether it defines a job that reads as long as it runs; jobs are defined at the top level.
+    /// Whether the program defines a streaming job.
+    ///
+    /// Jobs can only be defined at the top level.
     package var definesStream: Bool {
         self.forms.contains { form in
             if case .defineJob(let job) = form.kind { job.kind.isStream } else { false }

@@ -1,16 +1,16 @@
-/// The way from program text to a checked program.
+/// The compiler front end, which turns program text into a checked program.
 package enum Frontend {
-    /// Reads, checks and lowers one program.
+    /// Parses, checks and lowers one program.
     ///
-    /// Forms are checked even when atoms are malformed; not when brackets don't match, because then nobody knows
-    /// which form is inside which.
+    /// Forms are checked even if atoms are malformed, but not if brackets are unbalanced, because their nesting is then
+    /// unknown.
     ///
     /// - Parameters:
     ///   - source: The program text.
-    ///   - patternProblem: Says what is wrong with a regular expression, nil if nothing is. Without it they aren't
-    ///     looked into: compiling them belongs to another layer.
-    ///   - connectors: Says what is wrong with calls of sources and sinks. Without it only their shape is checked.
-    /// - Returns: The program, if it has no errors, and everything there is to say about it.
+    ///   - patternProblem: A validator that returns the problem with a regular expression, or nil if it is valid.
+    ///     Without it, regular expressions are not checked, because another layer compiles them.
+    ///   - connectors: A validator for source and sink calls. Without it, only their structure is checked.
+    /// - Returns: The program, if it has no errors, and all diagnostics.
     package static func check(
         _ source: SourceFile,
         patternProblem: ((String) -> String?)? = nil,
@@ -32,12 +32,12 @@ package enum Frontend {
     }
 }
 
-/// What checking a program gave.
+/// The result of checking a program.
 package struct CheckedProgram: Sendable {
-    /// Nil when there are errors.
+    /// The program, or nil if it has errors.
     package let program: Program?
 
-    /// By position.
+    /// The diagnostics, sorted by position.
     package let diagnostics: [Diagnostic]
 
     package init(program: Program?, diagnostics: [Diagnostic]) {

@@ -1,5 +1,5 @@
 extension JobForm.Kind {
-    /// What a program may write, without the colon.
+    /// The names of the options that the form accepts, without the colon.
     package var optionNames: [String] {
         switch self {
         case .mapReduce:
@@ -25,13 +25,13 @@ extension JobForm.Kind {
 
     package var isStream: Bool { self != .mapReduce }
 
-    /// The option that says where records come from.
+    /// The name of the option that specifies the source.
     package var sourceOption: String { self == .streamProcessor ? "source" : "input" }
 
-    /// The option that says where results go.
+    /// The name of the option that specifies the sink.
     package var sinkOption: String { self == .streamProcessor ? "sink" : "output" }
 
-    /// Advice for an option that this form doesn't have, but another one, or a clause of the form.
+    /// Returns advice for an unknown option that belongs to another form or should be written as a clause.
     func advice(onUnknown option: String) -> String? {
         switch (self, option) {
         case (_, "sorted"), (_, "overwrite"): "give it to the sink: (distributed-path \"…\" :\(option) true)"

@@ -1,6 +1,6 @@
 internal import CKernels
 
-/// A view of bytes that somebody else keeps alive: text of a value, an encoded key, a slice of an input block.
+/// A non-owning view of bytes, such as the text of a value, an encoded key or a slice of an input block.
 @safe
 package struct Bytes: Sendable {
     // SAFETY: a view is only read, and used while the owner of the bytes keeps them alive and unchanged.
@@ -18,7 +18,7 @@ package struct Bytes: Sendable {
         unsafe self.start[index]
     }
 
-    /// The bytes from `lower` up to and without `upper`.
+    /// Returns the bytes in the range `lower..<upper`.
     @inline(__always)
     package func slice(_ lower: Int, _ upper: Int) -> Bytes {
         unsafe Bytes(start: self.start + lower, count: upper &- lower)
@@ -31,7 +31,7 @@ package struct Bytes: Sendable {
 
     package var array: [UInt8] { unsafe Array(self.buffer) }
 
-    /// The text, each run of bytes that isn't UTF-8 replaced.
+    /// The bytes decoded as a string, with invalid UTF-8 sequences replaced.
     package var string: String { unsafe String(decoding: self.buffer, as: UTF8.self) }
 
     package var isASCII: Bool {
@@ -65,7 +65,9 @@ package struct Bytes: Sendable {
         return true
     }
 
-    /// Negative, zero or positive: the order of unsigned bytes, which for UTF-8 is that of code points.
+    /// Compares two byte sequences lexicographically and returns a negative number, zero or a positive number.
+    ///
+    /// Bytes are compared as unsigned, which for UTF-8 gives code point order.
     package static func compare(_ left: Bytes, _ right: Bytes) -> Int {
         let shared = Swift.min(left.count, right.count)
         var position = 0
@@ -82,7 +84,7 @@ package struct Bytes: Sendable {
         return left.count &- right.count
     }
 
-    /// Where `needle` first occurs at `offset` or later.
+    /// Returns the index of the first occurrence of `needle` at or after `offset`.
     package func firstIndex(of needle: Bytes, from offset: Int) -> Int? {
         guard needle.count > 0 else { return offset <= self.count ? offset : nil }
         let first = needle[0]
@@ -103,7 +105,7 @@ package struct Bytes: Sendable {
     }
 }
 
-/// A view of values that somebody else keeps alive: the elements of a list or set, the pairs of a map.
+/// A non-owning view of values: the elements of a list or set, or the keys and values of a map.
 @safe
 package struct Elements {
     package let start: UnsafeMutablePointer<Value>
@@ -121,7 +123,7 @@ package struct Elements {
         nonmutating set { unsafe self.start[index] = newValue }
     }
 
-    /// Copies all of `other` to `index` and after.
+    /// Copies all elements of `other` into this view, starting at `index`.
     @inline(__always)
     func copy(_ other: Elements, to index: Int = 0) {
         unsafe (self.start + index).update(from: other.start, count: other.count)
@@ -134,11 +136,13 @@ package struct Elements {
 }
 
 extension Value {
-    /// An address that may be formed and compared, and is never read: where nothing has elements.
+    /// The value's address, or a non-null placeholder for an empty value.
+    ///
+    /// The placeholder is never dereferenced.
     @inline(__always)
     private var nonnullAddress: UInt { self.bits == 0 ? 16 : UInt(self.bits) }
 
-    /// The bytes of a string, symbol or keyword, and the digits of a long integer.
+    /// The bytes of a string, symbol or keyword, or the digits of a long integer.
     @inline(__always)
     package var text: Bytes {
         unsafe Bytes(
@@ -156,7 +160,7 @@ extension Value {
         )
     }
 
-    /// The keys and values of a map in turn: twice as many as its count.
+    /// The alternating keys and values of a map, `2 * count` in total.
     @inline(__always)
     package var pairs: Elements {
         unsafe Elements(
@@ -170,7 +174,7 @@ extension Value {
         unsafe self.init(tag, text: UnsafeRawPointer(bytes.start), count: bytes.count)
     }
 
-    /// A list or set of all of these, or a map of these pairs.
+    /// Creates a list or set from the elements, or a map from alternating keys and values.
     @inline(__always)
     package init(_ tag: Tag, of elements: Elements) {
         let count = tag == .map ? elements.count / 2 : elements.count
@@ -180,18 +184,20 @@ extension Value {
     @inline(__always)
     package func has(_ tag: Tag) -> Bool { self.rawTag == tag.rawValue }
 
-    /// A string, keyword or symbol.
+    /// Whether the value is a string, keyword or symbol.
     @inline(__always)
     package var isText: Bool { self.rawTag >= Tag.string.rawValue && self.rawTag <= Tag.keyword.rawValue }
 
-    /// A string or a keyword, which are equal when their texts are.
+    /// Whether the value is a string or a keyword.
+    ///
+    /// The two types are equal if their text is equal.
     @inline(__always)
     package var isTextKey: Bool { self.has(.string) || self.has(.keyword) }
 
     @inline(__always)
     package var isNumber: Bool { self.has(.integer) || self.has(.float) || self.has(.longInteger) }
 
-    /// A lambda or a builtin.
+    /// Whether the value is a lambda or a builtin.
     @inline(__always)
     package var isFunction: Bool { self.has(.function) || self.has(.builtin) }
 }

@@ -1,7 +1,9 @@
 /// Written by scripts/generate-compatibility-mappings.
 extension CompatibilityMappings {
-    /// Entries `GAP*COUNT=TEXT` in hexadecimal: so many characters behind the entry before, each stands for the text, whose
-    /// last character goes up with them.
+    /// The mapping table, as hexadecimal entries of the form `GAP*COUNT=TEXT`.
+    ///
+    /// An entry covers `COUNT` consecutive characters, starting `GAP` characters after the previous entry. The first
+    /// one maps to `TEXT`, and the last character of `TEXT` is incremented for each following one.
     static let entries = """
         A0=20 7=20,308 1=61 4=20,304 2*2=32 0=20,301 0=3BC 2=20,327 0=31 0=6F 1=31,2044,34 0=31,2044,32 0=33,2044,34 \
         73=49,4A 0=69,6A B=4C,B7 0=6C,B7 8=2BC,6E 35=73 44=44,5A,30C 0=44,7A,30C 0=64,7A,30C 0=4C,4A 0=4C,6A 0=6C,6A \

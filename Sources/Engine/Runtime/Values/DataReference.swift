@@ -1,29 +1,31 @@
 package import FluentSyntax
 
-/// Exact data as programs name them: what a ``DataForm`` makes.
+/// A program's reference to a data structure in the store, created by a ``DataForm``.
 package struct DataReference: Hashable, Sendable {
     package let form: DataForm
     package let name: String
 
-    /// How long a call may take.
+    /// The timeout of each call.
     package private(set) var timeoutMilliseconds = DataForm.timeoutMilliseconds
 
-    /// For so long a lock stays with whoever does nothing.
+    /// The time for which an idle holder keeps a lock.
     package private(set) var leaseMilliseconds = DataForm.timeoutMilliseconds
 
-    /// How often an item of a queue is given out.
+    /// The maximum number of times that a queue item is delivered.
     package private(set) var attemptLimit = DataForm.attempts
 
-    /// Whether a queue is the one of what was given out so often, and nobody has done.
+    /// Whether this refers to the queue of failed items, which reached the attempt limit without being completed.
     package private(set) var hasFailures = false
 
-    /// Whether it is a counter, a set, or a map with `:consistency 'eventual`.
+    /// Whether the structure is eventually consistent: a counter, a set, or a map with `:consistency 'eventual`.
     package private(set) var isEventual: Bool
 
-    /// The value of `:replication`, or 0 without that option.
+    /// The value of `:replication`, or 0 if the option is not set.
     package private(set) var replication = 0
 
-    /// - Throws: Its name or an option isn't one; such a value isn't known before the program runs.
+    /// Creates a reference from the arguments of a call.
+    ///
+    /// Throws if the name or an option is invalid, which for computed values can only be detected at run time.
     package init(_ form: DataForm, _ call: ConnectorCall) throws(EvaluationError) {
         let name = call.arguments.first ?? .nil
         self.form = form
@@ -50,7 +52,9 @@ package struct DataReference: Hashable, Sendable {
 }
 
 extension Value {
-    /// The handle of a ``DataReference``: it has its form, so that messages can name it.
+    /// Creates the handle of a ``DataReference``.
+    ///
+    /// The handle includes the form so that error messages can name it.
     package init(_ form: DataForm, handle: Int) {
         let tag =
             switch form {
@@ -63,7 +67,7 @@ extension Value {
         self.init(.handle, bits: UInt64(handle), count: tag)
     }
 
-    /// Nil for other handles, and other values.
+    /// The form of a data handle, or nil for any other handle or value.
     package var dataForm: DataForm? {
         switch self.has(.handle) ? self.count : 0 {
         case 1: .map

@@ -1,25 +1,27 @@
-/// A set of encoded keys, numbered in the order in which they came: what `distinct`, `group-by` and their like use.
+/// A set of encoded keys, numbered in insertion order.
+///
+/// It is used by `distinct`, `group-by` and similar builtins.
 @safe
 package struct EncodedKeySet: ~Copyable {
     private(set) var count = 0
     private var keys = ByteBuffer(capacity: 1_024)
     private var ends: [Int] = [0]
     private var hashes: [UInt64] = []
-    /// Key number plus one; zero is free.
+    /// The hash table, in which each slot holds a key's index plus one, or zero if it is empty.
     ///
     /// The length is a power of two.
     private var slots: [UInt32] = Array(repeating: 0, count: 64)
 
     init() {}
 
-    /// Bytes of all keys: what the caller holds against its memory limit.
+    /// The total size of the keys in bytes, which the caller checks against its memory limit.
     var byteCount: Int { self.keys.count + self.ends.count * 24 }
 
     func key(_ index: Int) -> Bytes {
         self.keys.slice(self.ends[index], self.ends[index + 1])
     }
 
-    /// The number of a value's key, and whether it is new.
+    /// Inserts a value's key and returns its index and whether it is new.
     mutating func insert(
         _ value: Value,
         walk: inout ValueWalk

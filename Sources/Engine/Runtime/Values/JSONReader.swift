@@ -1,10 +1,10 @@
-/// Why text isn't JSON.
+/// An error in parsing JSON.
 package enum JSONError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// What was expected there instead.
+    /// The input at `offset` is not what the parser expected.
     case unexpected(offset: Int, expected: String)
-    /// Something follows behind a whole value.
+    /// More input follows a complete value.
     case continues(offset: Int)
-    /// Nested deeper than ``JSONReader/depthLimit``.
+    /// The value is nested deeper than ``JSONReader/depthLimit``.
     case tooDeep(offset: Int)
     case outOfMemory
 
@@ -19,13 +19,14 @@ package enum JSONError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Reads JSON (RFC 8259, and the numbers `NaN`, `Infinity` and `-Infinity`) into values.
+/// A parser for JSON (RFC 8259) that also accepts `NaN`, `Infinity` and `-Infinity`.
 ///
-/// Numbers without fraction and exponent are integers, all others floats. Of equal keys of one object the last value counts,
-/// at the place of the first. Strings without escapes and integers beyond 64 bits point at the text that is read.
+/// Numbers without a fraction or exponent become integers, and all others become floats. If an object has duplicate
+/// keys, the last value is kept, at the position of the first key. Strings without escapes and integers wider than 64
+/// bits point into the input.
 package struct JSONReader {
     package static let depthLimit = 128
-    /// Objects with more keys look for duplicates in a table.
+    /// The number of keys above which duplicates are detected with a hash table instead of a linear scan.
     private static let scannedKeyCount = 16
 
     private let text: Bytes
@@ -36,7 +37,9 @@ package struct JSONReader {
         self.text = text
     }
 
-    /// The value of a whole text, built in `arena`; the text must live as long as the value.
+    /// Parses a complete JSON text into a value allocated in `arena`.
+    ///
+    /// The text must outlive the value.
     package static func read(_ text: Bytes, in arena: inout Arena) throws(JSONError) -> Value {
         var reader = JSONReader(text)
         let value = try reader.readValue(in: &arena, depth: 0)
@@ -167,7 +170,7 @@ package struct JSONReader {
     private func find(_ key: Value, among count: Int, from base: Int, in table: inout EncodedKeySet) -> Int? {
         var walk = ValueWalk()
         for index in table.count..<max(table.count, count) {
-            // A string is always encoded.
+            // Encoding a string cannot fail.
             _ = try? table.insert(self.pending[base + 2 * index], walk: &walk)
         }
         guard let found = try? table.insert(key, walk: &walk) else { return nil }
@@ -235,7 +238,9 @@ package struct JSONReader {
         }
     }
 
-    /// The scalar of four digits, or of two surrogates; a surrogate alone is U+FFFD.
+    /// Reads a scalar written as four hexadecimal digits or as a surrogate pair.
+    ///
+    /// An unpaired surrogate becomes U+FFFD.
     private mutating func readScalar() throws(JSONError) -> Character {
         let first = try self.readHexadecimal()
         if let scalar = Unicode.Scalar(first) { return Character(scalar) }

@@ -1,6 +1,8 @@
 internal import CKernels
 
-/// A key in two words: text up to 15 bytes inline, anything longer by its hash.
+/// A key packed into two 64-bit words.
+///
+/// Keys of up to 15 bytes are stored inline, and longer keys are hashed.
 ///
 /// | word | bytes | short key                             | long key                               |
 /// | ---- | ----: | ------------------------------------- | -------------------------------------- |
@@ -8,14 +10,14 @@ internal import CKernels
 /// | `b`  |  0…6  | the rest, zero-padded                 | bytes 0…3: length, 4…6: more hash bits |
 /// | `b`  |     7 | ``KeyKind`` short, plus length        | ``KeyKind`` long                       |
 ///
-/// No key has `b == 0`, so that a zeroed table slot is free. Equal short keys have equal words and unequal ones don't;
-/// long keys with equal words are compared byte by byte.
+/// No key has `b == 0`, so a zeroed table slot is empty. Two short keys are equal exactly if their words are equal.
+/// Long keys with equal words must be compared byte by byte.
 @frozen
 package struct KeyWords: BitwiseCopyable, Sendable {
     package var a: UInt64
     package var b: UInt64
 
-    /// The longest key, in bytes, that is held inline.
+    /// The maximum length in bytes of a key that is stored inline.
     package static let inlineLimit = 15
 
     @inline(__always)
@@ -24,7 +26,9 @@ package struct KeyWords: BitwiseCopyable, Sendable {
         self.b = b
     }
 
-    /// Where the key belongs: low bits choose the table slot, high bits the key group.
+    /// The hash of the key.
+    ///
+    /// The low bits select the table slot, and the high bits select the key group.
     @inline(__always)
     package var hash: UInt64 {
         Self.mix(self.a ^ 0x9E37_79B9_7F4A_7C15, self.b ^ 0xD6E8_FEB8_6659_FD93)
@@ -37,11 +41,15 @@ package struct KeyWords: BitwiseCopyable, Sendable {
     }
 }
 
-/// What the bytes of a key are, as the top byte of ``KeyWords/b`` tells.
+/// The type tags of keys, stored in the top byte of ``KeyWords/b``.
 package enum KeyKind {
-    /// Text of 0 to 15 bytes: this plus the length.
+    /// The base tag for text of 0 to 15 bytes.
+    ///
+    /// The length is added to it.
     package static let shortText: UInt8 = 0x10
-    /// Another value whose canonical encoding has at most 15 bytes: this plus the length.
+    /// The base tag for any other value whose canonical encoding has at most 15 bytes.
+    ///
+    /// The length is added to it.
     package static let shortEncoded: UInt8 = 0x20
     package static let longText: UInt8 = 0x80
     package static let longEncoded: UInt8 = 0x90
@@ -65,7 +73,9 @@ extension KeyWords {
             : Int(self.kind & 0x0F)
     }
 
-    /// The words of a short key whose 16 bytes from `address` may be read, whatever lies behind its `count` bytes.
+    /// Creates a short key from `count` bytes.
+    ///
+    /// All 16 bytes at `address` must be readable; the excess is masked out.
     @inline(__always)
     package init(short address: UnsafeRawPointer, count: Int, kind: UInt8) {
         let low = unsafe address.loadUnaligned(as: UInt64.self)
@@ -76,7 +86,7 @@ extension KeyWords {
         self.b = (high & highMask) | UInt64(kind &+ UInt8(truncatingIfNeeded: count)) &<< 56
     }
 
-    /// The words of a long key.
+    /// Creates a long key by hashing its bytes.
     package init(long address: UnsafeRawPointer, count: Int, kind: UInt8) {
         let hash = unsafe Self.hash(address, count: count)
         self.a = hash.first
@@ -84,7 +94,7 @@ extension KeyWords {
         self.b = UInt64(UInt32(truncatingIfNeeded: count)) | rest | UInt64(kind) << 56
     }
 
-    /// The words of any key; reads nothing behind its bytes that could lie on another page.
+    /// Creates a key of any length, without reading past its end into another memory page.
     @inline(__always)
     package init(_ address: UnsafeRawPointer, count: Int, isText: Bool) {
         if count <= Self.inlineLimit {
@@ -99,11 +109,11 @@ extension KeyWords {
         }
     }
 
-    /// Whether the 16 bytes from an address on lie in one page, so that they can be read if the first can.
+    /// Returns whether the 16 bytes at an address are in one memory page, so that all are readable if the first is.
     @inline(__always)
     static func canRead(_ address: UInt64) -> Bool { address & 4_095 <= 4_096 - 16 }
 
-    /// The words of an integer: its encoding is a tag and eight bytes.
+    /// Creates the key of an integer, which is encoded as a tag and eight bytes.
     @inline(__always)
     package init(integer: Int64) {
         let bits = UInt64(bitPattern: integer)
@@ -111,7 +121,7 @@ extension KeyWords {
         self.b = bits &>> 56 | UInt64(KeyKind.shortEncoded &+ 9) &<< 56
     }
 
-    /// The integer that the key is; nil where it is another value.
+    /// The key as an integer, or nil if it has another type.
     @inline(__always)
     var integer: Int64? {
         let isInteger = self.kind == KeyKind.shortEncoded &+ 9 && self.a & 0xFF == UInt64(ValueCodec.Mark.integer)
@@ -128,9 +138,9 @@ extension KeyWords {
         self.b = words.1 | UInt64(kind &+ UInt8(truncatingIfNeeded: count)) &<< 56
     }
 
-    /// 128 bits of hash over any number of bytes, a word of 16 at a time.
+    /// Computes a 128-bit hash, processing 16 bytes at a time.
     ///
-    /// Source: the multiply-and-fold step of wyhash (Wang Yi, 2019), own arrangement.
+    /// Source: adapted from the multiply-and-fold step of wyhash (Wang Yi, 2019).
     private static func hash(_ address: UnsafeRawPointer, count: Int) -> (first: UInt64, second: UInt64) {
         var first = 0x2D35_8DCC_AA6C_78A5 ^ UInt64(truncatingIfNeeded: count)
         var second: UInt64 = 0x8BB8_4B93_962E_ACC9
@@ -143,7 +153,7 @@ extension KeyWords {
             offset += 16
         }
         if offset < count {
-            // Callers hash keys longer than 16 bytes only, so the last 16 bytes exist and overlap what was hashed.
+            // Callers only hash keys of at least 16 bytes, so the last 16 bytes exist. They overlap the previous block.
             let low = unsafe (address + count - 16).loadUnaligned(as: UInt64.self)
             let high = unsafe (address + count - 8).loadUnaligned(as: UInt64.self)
             first = Self.mix(first ^ low, high ^ 0x4B33_A62E_D433_D4A3)
@@ -152,7 +162,7 @@ extension KeyWords {
         return (first, second)
     }
 
-    /// Writes a short key's bytes to `target`, which has room for 16.
+    /// Writes a short key's bytes to `target`, which must have space for 16 bytes.
     @inline(__always)
     package func store(to target: UnsafeMutableRawPointer) {
         unsafe target.storeBytes(of: self.a, as: UInt64.self)

@@ -1,10 +1,11 @@
-/// Integers beyond 64 bits, held as their digits so that different ones stay different.
+/// Operations on integers wider than 64 bits, which are stored as decimal digits to avoid losing precision.
 ///
-/// Digits are canonical: a minus or none, and no zero in front. ``WideInteger`` computes with them.
+/// The canonical form has an optional minus sign and no leading zeros. ``WideInteger`` implements the arithmetic.
 package enum LongInteger {
-    /// The digits of `[+-]?[0-9]+` that ``NumberText/integer(of:)`` found not to fit; nil for other text.
+    /// Extracts the digits from text of the form `[+-]?[0-9]+` that is too large for ``NumberText/integer(of:)``.
     ///
-    /// - Returns: The digits without zeros in front. Where `isWhole` is false, a minus belongs before them.
+    /// - Returns: The digits without leading zeros, or nil for any other text. If `isWhole` is false, the caller must
+    ///   prepend a minus sign.
     static func digits(of text: Bytes) -> (digits: Bytes, isWhole: Bool)? {
         let isNegative = text.count > 0 && text[0] == UInt8(ascii: "-")
         var first = isNegative || text.count > 0 && text[0] == UInt8(ascii: "+") ? 1 : 0
@@ -14,7 +15,7 @@ package enum LongInteger {
         return (digits, !isNegative || first == 1)
     }
 
-    /// Whether these are the digits of an integer that doesn't fit 64 bits, written as it is held.
+    /// Returns whether the text is the canonical form of an integer that does not fit in 64 bits.
     package static func isCanonical(_ text: Bytes) -> Bool {
         let first = text.count > 0 && text[0] == UInt8(ascii: "-") ? 1 : 0
         guard text.count - first >= 19, text[first] != UInt8(ascii: "0") else { return false }
@@ -22,14 +23,16 @@ package enum LongInteger {
         return NumberText.integer(of: text) == nil
     }
 
-    /// The nearest float, an infinity where it is beyond all.
+    /// Returns the nearest float, or an infinity if the integer is out of range.
     @inline(never)
     static func float(_ digits: Bytes) -> Double { Double(digits.string) ?? .nan }
 
-    /// Digits of the longest integers that sums add up exactly: beyond any number of them, 128 bits don't overflow.
+    /// The maximum number of digits in an integer that is summed exactly.
+    ///
+    /// It keeps the 128-bit sum from overflowing.
     static let summandDigitLimit = 27
 
-    /// What a sum adds exactly; nil where there are more digits than ``summandDigitLimit``.
+    /// Returns the integer as an exact summand, or nil if it has more digits than ``summandDigitLimit``.
     @inline(never)
     static func summand(_ digits: Bytes) -> Int128? {
         let first = digits[0] == UInt8(ascii: "-") ? 1 : 0
@@ -39,24 +42,28 @@ package enum LongInteger {
         return first == 1 ? -magnitude : magnitude
     }
 
-    /// Whether a long integer equals another value; as a key it equals no float, which would have to be written as its digits.
+    /// Returns whether a long integer equals another value.
+    ///
+    /// As a key it never equals a float, because the float would then have to be encoded as decimal digits.
     @inline(never)
     static func areEqual(_ left: Value, _ right: Value, asKeys: Bool) -> Bool {
         if right.has(.longInteger) { return Bytes.areEqual(left.text, right.text) }
         return !asKeys && right.has(.float) && !right.float.isNaN && self.compare(left, right) == 0
     }
 
-    /// Numbers of which one at least is a long integer and none is NaN, by exact value.
+    /// Compares two numbers exactly.
+    ///
+    /// At least one must be a long integer, and neither may be NaN.
     @inline(never)
     static func compare(_ left: Value, _ right: Value) -> Int {
         guard left.has(.longInteger) else { return -self.compare(right, left) }
         let isNegative = left.text[0] == UInt8(ascii: "-")
-        // The other one is nearer to zero, whatever it is.
+        // Any 64-bit integer is closer to zero than a long integer.
         if right.has(.integer) { return isNegative ? -1 : 1 }
         if right.has(.longInteger) { return self.compareDigits(left.text, right.text) }
         let nearest = self.float(left.text)
         if nearest != right.float { return nearest < right.float ? -1 : 1 }
-        // An infinity is beyond all digits; the other floats that come here have no fraction.
+        // An infinity has a greater magnitude than any integer. All other floats that reach this point are integral.
         guard nearest.isFinite, nearest.magnitude >= 0x1p53 else { return isNegative ? 1 : -1 }
         let exact = self.digits(of: right.float)
         return self.compareDigits(left.text, exact.bytes)
@@ -69,15 +76,15 @@ package enum LongInteger {
         return isNegative ? -order : order
     }
 
-    /// What a limb is less than: nine digits fit.
+    /// The base of a limb, which holds nine decimal digits.
     private static let limbBase: UInt64 = 1_000_000_000
 
-    /// All digits of a finite float of at least 2⁵³, which has no fraction.
+    /// Returns the exact decimal digits of a finite float of at least 2⁵³, which is always integral.
     private static func digits(of float: Double) -> ByteBuffer {
         var limbs = [float.significandBitPattern | 1 << 52]
         var shift = Int(float.exponent) - 52
         while shift > 0 {
-            // A limb has 30 bits, after the first step.
+            // After the first step, a limb has at most 30 bits.
             let step = min(shift, limbs.count == 1 ? 10 : 29)
             shift -= step
             var carry: UInt64 = 0
@@ -106,11 +113,11 @@ package enum LongInteger {
 }
 
 extension Value {
-    /// An integer of any length.
+    /// Whether the value is an integer of any size.
     @inline(__always)
     var isWholeNumber: Bool { self.has(.integer) || self.has(.longInteger) }
 
-    /// Whether its bytes lie outside of it and are all there is to it: a string or a long integer.
+    /// Whether the value is a string or a long integer, both of which consist only of out-of-line bytes.
     @inline(__always)
     var isStringOrLongInteger: Bool { self.has(.string) || self.has(.longInteger) }
 }

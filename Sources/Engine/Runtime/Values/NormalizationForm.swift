@@ -1,7 +1,7 @@
-// The standard library normalises for its own comparisons: docs/decisions/0044.
+// This imports the normalisation that the standard library uses for string comparison; see docs/decisions/0044.
 @_spi(_Unicode) import Swift
 
-/// The forms of Unicode in which text that looks the same, or means the same, is the same.
+/// A Unicode normalisation form, in which canonically or compatibly equivalent strings have the same bytes.
 enum NormalizationForm {
     case composed
     case decomposed
@@ -23,9 +23,11 @@ enum NormalizationForm {
     private var isComposed: Bool { self == .composed || self == .compatiblyComposed }
     private var isCompatible: Bool { self == .compatiblyComposed || self == .compatiblyDecomposed }
 
-    /// Appends a text in this form; bytes that aren't UTF-8 stay as they are.
+    /// Appends text normalised to this form.
     ///
-    /// - Returns: False where the buffer would have more than `bytesLimit`.
+    /// Invalid UTF-8 bytes are copied unchanged.
+    ///
+    /// - Returns: False if the buffer would exceed `bytesLimit`.
     func append(_ text: Bytes, to buffer: inout ByteBuffer, bytesLimit: Int) -> Bool {
         var offset = 0
         while offset < text.count {
@@ -35,7 +37,8 @@ enum NormalizationForm {
                 buffer.append(text.slice(offset, end))
                 return buffer.count <= bytesLimit
             }
-            // Marks belong to the character before them; nothing before an ASCII character joins with it.
+            // Combining marks attach to the preceding character. An ASCII character never combines with what precedes
+            // it.
             let start = max(offset, end - 1)
             buffer.append(text.slice(offset, start))
             while end < text.count, text[end] >= 0x80 { end &+= 1 }
@@ -71,7 +74,9 @@ enum NormalizationForm {
         return buffer.count <= bytesLimit
     }
 
-    /// Parts of Tibetan vowels, across which the standard library doesn't order marks; they are taken apart in every form.
+    /// Returns the decomposition of a composite Tibetan vowel.
+    ///
+    /// The standard library does not reorder marks across these vowels, and every normalisation form decomposes them.
     private static func vowels(of scalar: Unicode.Scalar) -> [Unicode.Scalar]? {
         switch scalar {
         case "\u{F73}": ["\u{F71}", "\u{F72}"]
@@ -90,9 +95,9 @@ enum NormalizationForm {
     }
 }
 
-/// What characters stand for that are there for other encodings' sake: `ﬁ` for `fi`, `①` for `1`.
+/// The Unicode compatibility decompositions, such as `ﬁ` to `fi` and `①` to `1`.
 enum CompatibilityMappings {
-    /// Fully decomposed.
+    /// The full decomposition of each code point that has one.
     static let plain: [UInt32: [Unicode.Scalar]] = {
         var plain: [UInt32: [Unicode.Scalar]] = [:]
         var next: UInt32 = 0

@@ -1,7 +1,8 @@
-/// Text as Unicode scalars over bytes that need not be UTF-8: a byte that is no part of a well-formed scalar is a unit
-/// of its own.
+/// Access to possibly invalid UTF-8 as a sequence of units.
+///
+/// A unit is a well-formed scalar or a single invalid byte.
 extension Bytes {
-    /// Bytes of the unit that begins at an offset.
+    /// Returns the length in bytes of the unit that starts at an offset.
     @inline(__always)
     func unitLength(at offset: Int) -> Int {
         let first = self[offset]
@@ -10,7 +11,7 @@ extension Bytes {
 
     private func longUnitLength(_ first: UInt8, at offset: Int) -> Int {
         let length: Int
-        // The second byte's range rules out overlong forms, surrogates and what lies beyond U+10FFFF.
+        // The range of the second byte rules out overlong forms, surrogates and code points above U+10FFFF.
         var lowest: UInt8 = 0x80
         var highest: UInt8 = 0xBF
         switch first {
@@ -31,7 +32,7 @@ extension Bytes {
         return length
     }
 
-    /// Units in the whole text.
+    /// The number of units in the text.
     var unitCount: Int {
         if self.isASCII { return self.count }
         var count = 0
@@ -43,7 +44,7 @@ extension Bytes {
         return count
     }
 
-    /// The offset of so many units after `start`, at most the end.
+    /// Returns the byte offset that is `index` units after `start`, clamped to the end of the text.
     func offset(ofUnit index: Int, from start: Int = 0) -> Int {
         var offset = start
         var left = index
@@ -54,7 +55,7 @@ extension Bytes {
         return offset
     }
 
-    /// The scalar of a unit, or nil where it isn't one.
+    /// Returns the scalar at an offset, or nil if the unit is an invalid byte.
     func scalar(at offset: Int, length: Int) -> Unicode.Scalar? {
         let first = UInt32(self[offset])
         if length == 1 { return first < 0x80 ? Unicode.Scalar(first) : nil }
@@ -63,7 +64,7 @@ extension Bytes {
         return Unicode.Scalar(bits)
     }
 
-    /// Without the ASCII white space at both ends.
+    /// The text without leading and trailing ASCII whitespace.
     var trimmed: Bytes {
         var lower = 0
         var upper = self.count
@@ -76,7 +77,7 @@ extension Bytes {
     static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (byte >= 0x09 && byte <= 0x0D) }
 }
 
-/// A change of case.
+/// A conversion to lower or upper case.
 enum LetterCase {
     case lower
     case upper
@@ -89,7 +90,9 @@ enum LetterCase {
         }
     }
 
-    /// Appends a text with every scalar mapped by itself; bytes that aren't UTF-8 stay as they are.
+    /// Appends text with each scalar converted independently.
+    ///
+    /// Invalid UTF-8 bytes are copied unchanged.
     func append(_ text: Bytes, to buffer: inout ByteBuffer) {
         var offset = 0
         while offset < text.count {

@@ -1,15 +1,15 @@
 internal import FluentSyntax
 
-/// A closure object: a header, then the captured values.
+/// Access to closure objects, which consist of a header followed by the captured values.
 ///
-/// | bytes | hold                                                                          |
+/// | bytes | header field                                                                  |
 /// | ----: | ----------------------------------------------------------------------------- |
-/// |     4 | the number of the function in its program                                     |
-/// |     4 | the length of the name that `define` has given it; 0 without one              |
-/// |     8 | the address of that name, in the memory of the program                        |
+/// |     4 | the index of the function in its program                                      |
+/// |     4 | the length of the name given by `define`, or 0 if the closure is anonymous    |
+/// |     8 | the address of that name in the program's memory                              |
 ///
-/// A function that was decoded is *only a name*: it has no number, and the name is its one captured value. A machine looks it
-/// up when it is called, so it outlasts the version of the program that has written it.
+/// A decoded function is a *reference by name*: it has no index, and its only captured value is the name. The virtual
+/// machine resolves the name at call time, so the reference stays valid across versions of the program.
 extension Value {
     static let closureHeaderBytes = 16
     private static let noFunction = UInt32.max
@@ -27,7 +27,7 @@ extension Value {
     @inline(__always)
     var isOnlyName: Bool { self.has(.function) && self.closureFunction == Self.noFunction }
 
-    /// Of a closure; nil where it has none.
+    /// The name of a closure, or nil if it is anonymous.
     var closureName: Bytes? {
         if self.isOnlyName { return self.closureCaptures[0].text }
         let count = Int(unsafe self.address.load(fromByteOffset: 4, as: UInt32.self))
@@ -35,14 +35,14 @@ extension Value {
         return count == 0 ? nil : Value(.string, bits: bits, count: count).text
     }
 
-    /// Of a closure or a builtin; nil for a closure without one, and for other values.
+    /// The name of a closure or builtin, or nil for an anonymous closure or any other value.
     var functionName: String? {
         self.has(.builtin) ? self.builtin.name : self.has(.function) ? self.closureName?.string : nil
     }
 
-    /// A closure whose captured values the caller fills in; nil where the arena is full.
+    /// Allocates a closure whose captured values the caller fills in, or returns nil if the arena is full.
     ///
-    /// `name`: A text that lasts as long as the program, or nil.
+    /// `name` is either nil or a string that lives as long as the program.
     @inline(__always)
     static func closure(
         of function: UInt32,
@@ -61,7 +61,7 @@ extension Value {
         return Value(.function, bits: UInt64(UInt(bitPattern: room)), count: count)
     }
 
-    /// The function that is only this text; nil where the arena is full.
+    /// Allocates a function that is only a reference by name, or returns nil if the arena is full.
     static func function(named name: Value, in arena: inout Arena) -> Value? {
         let function = self.closure(of: Self.noFunction, capturing: 1, in: &arena)
         function?.closureCaptures[0] = name

@@ -1,6 +1,6 @@
-/// Lookups in maps by the text of a key.
+/// Map lookups by key name.
 extension Value {
-    /// The value of a map at a keyword or string; nil if there is none, or if this is not a map.
+    /// Returns the map's value for a keyword or string key, or nil if the key is missing or this value is not a map.
     @inline(__always)
     func entry(_ name: Bytes) -> Value? {
         for index in 0..<(self.has(.map) ? self.count : 0) {

@@ -1,8 +1,8 @@
 extension Value {
-    /// `=`, or equality as keys.
+    /// Returns whether two values are equal, either under `=` or as keys.
     ///
-    /// Numbers are compared exactly; a keyword equals the string of the same text; maps and sets regardless of order.
-    /// NaN equals itself as a key only.
+    /// Numbers are compared exactly. A keyword equals the string with the same text. Maps and sets are compared
+    /// regardless of order. NaN equals itself only as a key.
     package static func areEqual(
         _ left: Value,
         _ right: Value,
@@ -24,7 +24,7 @@ extension Value {
         }
     }
 
-    /// Equality where neither is a collection or a lambda.
+    /// Returns whether two values are equal, provided that neither is a collection or a lambda.
     @inline(__always)
     package static func areEqualScalars(_ left: Value, _ right: Value, asKeys: Bool) -> Bool {
         switch left.tag {
@@ -52,7 +52,9 @@ extension Value {
         }
     }
 
-    /// Closures of one lambda that captured identical values; one that is only a name equals all of that name.
+    /// Returns whether two functions are closures of the same lambda with identical captured values.
+    ///
+    /// A reference by name equals every function with that name.
     private static func areEqualFunctions(_ left: Value, _ right: Value) -> Bool {
         if left.isOnlyName || right.isOnlyName { return left.functionName == right.functionName }
         guard left.rawTag == right.rawTag else { return false }
@@ -131,7 +133,7 @@ extension Value {
         return true
     }
 
-    /// Which pair of a map has this key.
+    /// Returns the index of the map entry with this key.
     package func entryIndex(of key: Value, walk: inout ValueWalk, depth: Int = 0) throws(ValueWalkError) -> Int? {
         let pairs = self.pairs
         if key.isTextKey { return self.entryIndex(ofText: key.text, walk: &walk) }
@@ -146,7 +148,7 @@ extension Value {
     @inline(__always)
     private func entryIndex(ofText text: Bytes, walk: inout ValueWalk) -> Int? {
         let pairs = self.pairs
-        // Looking at a key is a fraction of a step.
+        // Each key comparison is charged as a fraction of a step.
         walk.stepsLeft &-= self.count >> 3
         for index in 0..<self.count {
             let key = pairs[2 &* index]
@@ -155,7 +157,7 @@ extension Value {
         return nil
     }
 
-    /// Which element of a list or set equals this value, as keys.
+    /// Returns the index of the list or set element that equals `value` under key equality.
     package func memberIndex(of value: Value, walk: inout ValueWalk, depth: Int = 0) throws(ValueWalkError) -> Int? {
         let members = self.elements
         try walk.visit(self.count, depth: depth)

@@ -1,5 +1,5 @@
 extension Value {
-    /// This value as it is stored as a key: integral floats are integers, at any depth.
+    /// Returns this value normalised for use as a key, with integral floats converted to integers at any depth.
     ///
     /// - Throws: ``ValueWalkError/notStorable(_:)`` for functions.
     @inline(__always)

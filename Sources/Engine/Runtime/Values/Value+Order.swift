@@ -1,7 +1,8 @@
 extension Value {
-    /// Negative, zero or positive: the total order of `sort`.
+    /// Compares two values in the total order of `sort` and returns a negative number, zero or a positive number.
     ///
-    /// nil < booleans < numbers (NaN last) < strings and keywords < symbols < lists < maps < sets < the rest, which ties.
+    /// The order is nil < booleans < numbers (NaN last) < strings and keywords < symbols < lists < maps < sets < all
+    /// other values, which compare as equal.
     package static func compare(
         _ left: Value,
         _ right: Value,
@@ -20,7 +21,9 @@ extension Value {
         }
     }
 
-    /// Numbers by exact value, NaN after all others and equal to itself.
+    /// Compares two numbers exactly.
+    ///
+    /// NaN is greater than all other numbers and equal to itself.
     package static func compareNumbers(_ left: Value, _ right: Value) -> Int {
         if left.has(.integer), right.has(.integer) {
             return left.integer < right.integer ? -1 : (left.integer > right.integer ? 1 : 0)
@@ -34,7 +37,9 @@ extension Value {
         return left.float < right.float ? -1 : (left.float > right.float ? 1 : 0)
     }
 
-    /// The order of numbers in which no two that are different keys tie: a float comes before the long integer of its value.
+    /// Compares two numbers so that distinct keys never tie.
+    ///
+    /// A float sorts before the long integer with the same value.
     @inline(__always)
     static func compareNumberKeys(_ left: Value, _ right: Value) -> Int {
         let order = self.compareNumbers(left, right)
@@ -42,8 +47,10 @@ extension Value {
         return right.has(.longInteger) ? -1 : 1
     }
 
-    /// Whether `min` and `max` answer `value` and not `kept` where the two are equal numbers: an integer before a float,
-    /// of zeros the negative one as the smaller, so that the answer doesn't depend on which came first.
+    /// Returns whether `min` or `max` should prefer `value` to `kept` if the two are numerically equal.
+    ///
+    /// An integer is preferred to a float, and negative zero is treated as less than positive zero, so that the result
+    /// does not depend on input order.
     static func winsTie(_ value: Value, against kept: Value, asMaximum: Bool) -> Bool {
         let isOther = value.bits != kept.bits || value.rawTag != kept.rawTag
         guard isOther, value.isNumber, kept.isNumber else { return false }
@@ -53,7 +60,7 @@ extension Value {
         return value.float.sign == (asMaximum ? .plus : .minus)
     }
 
-    /// An integer with a float that isn't NaN, without rounding.
+    /// Compares an integer with a float that is not NaN, without rounding.
     private static func compare(_ integer: Int64, _ float: Double) -> Int {
         if float >= 0x1p63 { return -1 }
         if float < -0x1p63 { return 1 }
@@ -94,7 +101,7 @@ extension Value {
         return left.count &- right.count
     }
 
-    /// Maps and sets are compared in their canonical form, which is sorted.
+    /// Compares two maps or sets by their canonical encoding, which is sorted.
     private static func compareUnordered(
         _ left: Value,
         _ right: Value,

@@ -1,5 +1,5 @@
 extension Value {
-    /// The kind of the first thing in it that can't be stored or written; nil: all of it can.
+    /// The tag of the first nested value that cannot be stored or written, or nil if there is none.
     var firstUnstorable: Tag? {
         switch self.tag {
         case .nil, .boolean, .integer, .longInteger, .float, .string, .symbol, .keyword: return nil

@@ -1,12 +1,12 @@
 internal import FluentSyntax
 
 extension Value {
-    /// What messages call the type of this value.
+    /// The name of this value's type in error messages.
     package var typeName: String { self.dataForm?.noun ?? self.tag.typeName }
 }
 
 extension Value.Tag {
-    /// What messages call values of this tag.
+    /// The name of this type in error messages.
     package var typeName: String {
         switch self {
         case .nil: TypeName.nil

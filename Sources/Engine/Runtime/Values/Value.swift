@@ -1,14 +1,14 @@
-/// A value of the language in 16 bytes, without ownership: what registers, columns and collections hold.
+/// A non-owning, 16-byte representation of a FluentAI value, as stored in registers, columns and collections.
 ///
 /// | word   | bits   | holds                                                                              |
 /// | ------ | -----: | ---------------------------------------------------------------------------------- |
 /// | `bits` | 0…63   | the integer, the float's bit pattern, 0/1 for a boolean, or an address             |
 /// | `meta` | 0…7    | ``Tag``                                                                            |
-/// |        | 8…15   | flags of the tag; 0 where there are none                                           |
+/// |        | 8…15   | tag-specific flags, or 0                                                           |
 /// |        | 16…63  | length in bytes of text, number of elements of a collection, otherwise 0           |
 ///
-/// Text (strings, symbols, keywords) points at UTF-8 bytes that may lie in an input block, in a program's constants or
-/// in an ``Arena``; whoever holds the value keeps those alive. Bytes of an input that aren't UTF-8 stay as they are.
+/// Strings, symbols and keywords point to UTF-8 bytes in an input block, a program's constants or an ``Arena``. The
+/// holder of the value must keep that memory alive. Invalid UTF-8 in the input is preserved unchanged.
 ///
 /// Source: design.md §4, rule 3.
 @frozen
@@ -21,23 +21,41 @@ package struct Value: BitwiseCopyable, Sendable {
         case string
         case symbol
         case keyword
-        /// `bits`: address of `count` values.
+        /// A list.
+        ///
+        /// `bits` is the address of `count` values.
         case list
-        /// `bits`: address of `count` pairs of values, key then value, in insertion order.
+        /// A map.
+        ///
+        /// `bits` is the address of `count` key-value pairs in insertion order.
         case map
-        /// `bits`: address of `count` values, in insertion order.
+        /// A set.
+        ///
+        /// `bits` is the address of `count` values in insertion order.
         case set
-        /// `bits`: address of a closure object of the machine.
+        /// A closure.
+        ///
+        /// `bits` is the address of a closure object of the virtual machine.
         case function
-        /// `bits`: address of a ``RegexRecord`` of the program.
+        /// A regular expression.
+        ///
+        /// `bits` is the address of a ``RegexRecord`` of the program.
         case regex
-        /// `bits`: ``Builtin`` raw value.
+        /// A builtin function.
+        ///
+        /// `bits` is the raw value of a ``Builtin``.
         case builtin
-        /// `bits`: number of a stream that the host feeds: the values of one key in a reduce.
+        /// A stream that the host supplies, containing the values of one key in a reduce.
+        ///
+        /// `bits` is the stream's number.
         case stream
-        /// `bits`: index in the host's table: jobs, connectors, promises.
+        /// A handle to a job, connector or promise.
+        ///
+        /// `bits` is an index into the host's table.
         case handle
-        /// An integer beyond 64 bits. `bits`: address of its ``LongInteger`` digits.
+        /// An integer wider than 64 bits.
+        ///
+        /// `bits` is the address of its ``LongInteger`` digits.
         case longInteger
     }
 
@@ -75,7 +93,7 @@ package struct Value: BitwiseCopyable, Sendable {
         self.init(.boolean, bits: boolean ? 1 : 0)
     }
 
-    /// Text that lies at `address`.
+    /// Creates a text value that points to the bytes at `address`.
     @inline(__always)
     package init(_ tag: Tag, text address: UnsafeRawPointer, count: Int) {
         self.init(tag, bits: UInt64(UInt(bitPattern: address)), count: count)
@@ -99,15 +117,17 @@ package struct Value: BitwiseCopyable, Sendable {
     @inline(__always)
     package var float: Double { Double(bitPattern: self.bits) }
 
+    /// Whether the value is true in a condition.
+    ///
     /// Only `nil` and `false` are false.
     @inline(__always)
     package var isTruthy: Bool {
         !(self.rawTag == Tag.nil.rawValue || (self.rawTag == Tag.boolean.rawValue && self.bits == 0))
     }
 
-    /// Where text or elements begin.
+    /// The address of the value's text or elements.
     ///
-    /// Only for tags that hold an address; never null where `count > 0`.
+    /// It is valid only for tags that hold an address, and is never null if `count > 0`.
     @inline(__always)
     package var address: UnsafeRawPointer {
         unsafe UnsafeRawPointer(bitPattern: UInt(self.bits)).unsafelyUnwrapped
@@ -115,10 +135,10 @@ package struct Value: BitwiseCopyable, Sendable {
 }
 
 extension Value {
-    /// A scalar or a string: what every format writes as it is.
+    /// Whether the value is a scalar or a string, which every format can write without conversion.
     var isPlain: Bool { self.isScalar || self.has(.string) }
 
-    /// Held by its own 16 bytes alone.
+    /// Whether the value is stored entirely in its own 16 bytes.
     @inline(__always)
     var isScalar: Bool { self.rawTag <= Tag.float.rawValue }
 }

@@ -1,8 +1,10 @@
 package import FluentSyntax
 
-/// Values whose bytes lie outside of any arena.
+/// Decoding from byte arrays that are not in an arena.
 extension ValueCodec {
-    /// The value of exactly these bytes, which may be gone afterwards.
+    /// Decodes a value that occupies the whole array.
+    ///
+    /// Text is copied, so the array need not outlive the value.
     package static func decode(_ bytes: [UInt8], in arena: inout Arena) throws(ValueDecodingError) -> Value {
         try unsafe bytes.withUnsafeBufferPointer { (buffer) throws(ValueDecodingError) in
             guard let start = buffer.baseAddress else { throw .truncated(offset: 0) }
@@ -10,7 +12,7 @@ extension ValueCodec {
         }
     }
 
-    /// What bytes of the store mean.
+    /// Decodes a value that was read from the store.
     package static func value(of bytes: [UInt8], in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         do throws(ValueDecodingError) { return try ValueCodec.decode(bytes, in: &arena) } catch {
             guard error == .outOfMemory else {

@@ -1,7 +1,8 @@
 extension ValueCodec {
-    /// Negative, zero or positive: the order of `sort` on outermost keys that ``encodeKey(_:into:)`` wrote.
+    /// Compares two top-level keys written by ``encodeKey(_:into:)`` in the order of `sort`.
     ///
-    /// Bytes that aren't an encoding are ordered somehow, never read beyond.
+    /// The result is negative, zero or positive. Invalid encodings have an unspecified order but never cause an
+    /// out-of-bounds read.
     package static func compareEncodedKeys(_ left: Bytes, _ right: Bytes) -> Int {
         guard left.count > 0, right.count > 0 else { return left.count &- right.count }
         let rank = self.rank(left[0]) &- self.rank(right[0])
@@ -16,7 +17,7 @@ extension ValueCodec {
         return self.compareNestedKeys(left, right)
     }
 
-    /// The same for values inside a collection.
+    /// Compares two encoded keys that are nested in a collection.
     static func compareNestedKeys(_ left: Bytes, _ right: Bytes) -> Int {
         var comparison = KeyComparison(left: left, right: right)
         return comparison.compare(depth: 0) ?? Bytes.compare(left, right)
@@ -36,7 +37,7 @@ extension ValueCodec {
     }
 }
 
-/// Two cursors that walk two encodings in step.
+/// A pair of cursors that traverse two encoded keys in lockstep.
 private struct KeyComparison {
     let left: Bytes
     let right: Bytes
@@ -48,7 +49,7 @@ private struct KeyComparison {
         self.right = right
     }
 
-    /// Nil where the bytes are no encoding.
+    /// Compares the next value of each key, or returns nil if an encoding is invalid.
     mutating func compare(depth: Int) -> Int? {
         guard depth <= ValueWalk.depthLimit, self.leftOffset < self.left.count, self.rightOffset < self.right.count
         else { return nil }
@@ -118,7 +119,7 @@ private struct KeyComparison {
 }
 
 extension Bytes {
-    /// The number at an offset that the caller has checked.
+    /// Reads a little-endian integer at an offset that the caller has bounds-checked.
     @inline(__always)
     func littleEndian<Number: FixedWidthInteger & BitwiseCopyable>(_ type: Number.Type, at offset: Int) -> Number {
         Number(littleEndian: unsafe UnsafeRawPointer(self.start + offset).loadUnaligned(as: Number.self))

@@ -1,27 +1,27 @@
-/// Why bytes couldn't be turned into a value.
+/// An error in decoding a value from bytes.
 package enum ValueDecodingError: Error, Hashable, Sendable {
-    /// The bytes end inside a value.
+    /// The input ends in the middle of a value.
     case truncated(offset: Int)
     case unknownTag(UInt8, offset: Int)
-    /// Bytes follow after the value.
+    /// More bytes follow the value.
     case trailingBytes(offset: Int)
-    /// Nested deeper than ``ValueWalk/depthLimit``.
+    /// The value is nested deeper than ``ValueWalk/depthLimit``.
     case tooDeep(offset: Int)
-    /// The fields of an aggregate state contradict each other, or a text isn't the number or name that it stands for.
+    /// The fields of an aggregate state are inconsistent, or an encoded number or name is invalid.
     case impossible(offset: Int)
     /// The arena is full.
     case outOfMemory
 }
 
 extension ValueCodec {
-    /// Whether decoded text points at the encoded bytes or is copied.
+    /// Whether decoded text points into the encoded bytes or is copied.
     package enum TextStorage: Sendable {
-        /// The caller keeps the encoded bytes alive as long as the value.
+        /// The text points into the encoded bytes, which the caller must keep alive as long as the value.
         case borrowed
         case copied
     }
 
-    /// The value of exactly these bytes, built in `arena`.
+    /// Decodes a value that occupies all of `bytes`, allocating it in `arena`.
     package static func decode(
         _ bytes: Bytes,
         in arena: inout Arena,
@@ -45,7 +45,7 @@ private struct ValueDecoder {
     let bytes: Bytes
     let text: ValueCodec.TextStorage
     var offset = 0
-    /// Elements of the collections around that are still to come.
+    /// The number of elements of enclosing collections that have not been decoded yet.
     private var promisedCount = 0
 
     init(bytes: Bytes, text: ValueCodec.TextStorage) {
@@ -83,7 +83,9 @@ private struct ValueDecoder {
         return function
     }
 
-    /// Only collections cost a call.
+    /// Decodes the next value.
+    ///
+    /// Everything except collections is decoded inline.
     @inline(__always)
     mutating func decode(in arena: inout Arena, depth: Int) throws(ValueDecodingError) -> Value {
         guard self.offset < self.bytes.count else { throw .truncated(offset: self.offset) }
@@ -131,10 +133,10 @@ private struct ValueDecoder {
         in arena: inout Arena,
         depth: Int
     ) throws(ValueDecodingError) -> Value {
-        // As for the encoder only collections count: what that writes must be read.
+        // As in the encoder, only collections count towards the depth, so that everything it writes can be read.
         guard depth <= ValueWalk.depthLimit else { throw .tooDeep(offset: self.offset - 1) }
         let count = Int(try self.number(UInt32.self)) * perEntry
-        // Every value takes a byte at least: a count beyond what is left can't be true, and isn't allocated for.
+        // Every value takes at least one byte, so a count above the remaining size is rejected before allocating.
         guard count <= self.bytes.count - self.offset - self.promisedCount else {
             throw .truncated(offset: self.offset)
         }

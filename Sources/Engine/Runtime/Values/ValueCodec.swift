@@ -1,23 +1,23 @@
-/// The binary form of values: what is shuffled, spilled and stored.
+/// The binary encoding of values, used for shuffling, spilling and storage.
 ///
-/// | tag  | after it                                                             |
+/// | tag  | payload                                                              |
 /// | ---- | -------------------------------------------------------------------- |
-/// | 0x01 | nil: nothing                                                         |
-/// | 0x02 | false: nothing                                                       |
-/// | 0x03 | true: nothing                                                        |
+/// | 0x01 | nil: none                                                            |
+/// | 0x02 | false: none                                                          |
+/// | 0x03 | true: none                                                           |
 /// | 0x04 | integer: 8 bytes LE                                                  |
 /// | 0x05 | float: 8 bytes LE, the IEEE bit pattern                              |
-/// | 0x06 | string: nested u32 LE length and bytes; outermost the rest of a slice |
+/// | 0x06 | string: u32 LE length and bytes if nested, else all remaining bytes  |
 /// | 0x07 | keyword: like a string                                               |
 /// | 0x08 | symbol: like a string                                                |
-/// | 0x09 | list: u32 LE count, then so many values                              |
-/// | 0x0A | map: u32 LE count, then so many keys, each followed by its value     |
-/// | 0x0B | set: u32 LE count, then so many values                               |
-/// | 0x0C | integer beyond 64 bits: its digits, like a string                    |
-/// | 0x0D | function: its name, like a string; in messages and states of actors only |
+/// | 0x09 | list: u32 LE count, then the values                                  |
+/// | 0x0A | map: u32 LE count, then the keys, each followed by its value         |
+/// | 0x0B | set: u32 LE count, then the values                                   |
+/// | 0x0C | integer wider than 64 bits: its digits, like a string                |
+/// | 0x0D | function: its name, like a string; only in actor messages and state  |
 ///
-/// A *key* is the canonical form of a value: equal values, and no others, have equal bytes. Keywords become strings,
-/// integral floats integers, NaN has one bit pattern, maps and sets are sorted.
+/// A *key* is the canonical encoding of a value: two keys have the same bytes exactly if the values are equal. Keywords
+/// become strings, integral floats become integers, NaN has a single bit pattern, and maps and sets are sorted.
 package enum ValueCodec {
     enum Mark {
         static let `nil`: UInt8 = 1
@@ -35,12 +35,14 @@ package enum ValueCodec {
         static let function: UInt8 = 13
     }
 
-    /// Longest encoding that a walk may append; beyond it the value is refused.
+    /// The maximum size of an encoding.
+    ///
+    /// Larger values are rejected.
     package static let encodedBytesLimit = 1 << 30
 
-    /// Appends a value as it is.
+    /// Appends the encoding of a value, without canonicalising it.
     ///
-    /// - Throws: ``ValueWalkError``; the buffer then holds a part of the encoding that the caller truncates.
+    /// - Throws: ``ValueWalkError``. The buffer then contains a partial encoding, which the caller must truncate.
     @inline(__always)
     package static func encode(_ value: Value, into buffer: inout ByteBuffer) throws(ValueWalkError) {
         if value.has(.string) {
@@ -52,18 +54,18 @@ package enum ValueCodec {
         }
     }
 
-    /// Appends a message or a state of an actor, in which functions that have a name stand as that.
+    /// Appends the encoding of an actor's message or state, in which named functions are encoded by name.
     ///
-    /// - Throws: ``ValueWalkError``; the buffer then holds a part of the encoding that the caller truncates.
+    /// - Throws: ``ValueWalkError``. The buffer then contains a partial encoding, which the caller must truncate.
     @inline(__always)
     package static func encodeNamingFunctions(_ value: Value, into buffer: inout ByteBuffer) throws(ValueWalkError) {
         var encoder = ValueEncoder(asKeys: false, namesFunctions: true, walk: ValueWalk())
         try encoder.append(value, to: &buffer, isNested: false, depth: 0)
     }
 
-    /// Appends the canonical form of a value.
+    /// Appends the canonical encoding of a value.
     ///
-    /// - Throws: ``ValueWalkError``; the buffer then holds a part of the encoding that the caller truncates.
+    /// - Throws: ``ValueWalkError``. The buffer then contains a partial encoding, which the caller must truncate.
     @inline(__always)
     package static func encodeKey(_ value: Value, into buffer: inout ByteBuffer) throws(ValueWalkError) {
         if value.isTextKey {
@@ -88,7 +90,7 @@ package enum ValueCodec {
         try encoder.append(value, to: &buffer, isNested: false, depth: 0)
     }
 
-    /// A 64-bit hash of bytes that is the same on every machine and in every release.
+    /// Returns a 64-bit hash that is stable across machines and releases.
     package static func hash(_ bytes: Bytes) -> UInt64 {
         var state: UInt64 = 0x9E37_79B9_7F4A_7C15 ^ UInt64(truncatingIfNeeded: bytes.count)
         var position = 0
@@ -114,7 +116,7 @@ package enum ValueCodec {
     }
 }
 
-/// One encoding of one value.
+/// The state of the encoder while it encodes one value.
 struct ValueEncoder {
     let asKeys: Bool
     var namesFunctions = false
@@ -144,7 +146,9 @@ struct ValueEncoder {
         }
     }
 
-    /// Integers and texts, which most elements are, cost no call.
+    /// Appends the elements of a collection.
+    ///
+    /// Integers and text, the most common elements, are encoded inline.
     @inline(__always)
     private mutating func append(_ values: Elements, to buffer: inout ByteBuffer, depth: Int) throws(ValueWalkError) {
         for index in 0..<values.count {
@@ -217,7 +221,7 @@ struct ValueEncoder {
         buffer.append(text)
     }
 
-    /// Pairs of a map or members of a set: in their order, or sorted where the encoding is a key.
+    /// Appends map entries or set members, sorted if a key is being encoded and in insertion order otherwise.
     private mutating func appendGroups(
         _ values: Elements,
         by size: Int,

@@ -1,13 +1,13 @@
 internal import FluentSyntax
 
-/// Values as JSON text without spaces.
+/// A writer that formats values as compact JSON.
 ///
-/// Keywords and symbols are strings, sets arrays, NaN and infinities null; keys that aren't text are written as `str`
-/// shows them; each byte that isn't UTF-8 becomes U+FFFD.
+/// Keywords and symbols become strings, sets become arrays, and NaN and infinities become null. Keys that are not text
+/// are formatted as by `str`. Each invalid UTF-8 byte becomes U+FFFD.
 package struct ValueJSON {
     private var text: ValueText
 
-    /// For people who look at actors: a function that has a name is `{"function":"square"}`.
+    /// Whether a named function is written as `{"function":"square"}`, for users who inspect actors.
     package var namesFunctions = false
 
     package init(byteLimit: Int = .max, walk: ValueWalk = ValueWalk()) {
@@ -16,6 +16,8 @@ package struct ValueJSON {
 
     package var walk: ValueWalk { self.text.walk }
 
+    /// Appends a value as JSON.
+    ///
     /// - Throws: ``ValueWalkError/notStorable(_:)`` for a function, regex, stream or handle.
     package mutating func append(
         _ value: Value,
@@ -101,7 +103,9 @@ package struct ValueJSON {
         buffer.append(UInt8(ascii: "\""))
     }
 
-    /// Bytes from `start` on that stand for themselves, eight at a time: ASCII but control characters, `"` and `\`.
+    /// Returns the number of bytes from `start` that need no escaping, checking eight at a time.
+    ///
+    /// These are the ASCII characters other than control characters, `"` and `\`.
     private static func plainCount(_ text: Bytes, from start: Int) -> Int {
         var offset = start
         while offset &+ 8 <= text.count {
@@ -117,18 +121,20 @@ package struct ValueJSON {
         return offset &- start
     }
 
-    /// Whether eight bytes stand for themselves in a string.
+    /// Returns whether all eight bytes can appear in a JSON string without escaping.
     @inline(__always)
     static func isPlain(_ word: UInt64) -> Bool { self.specialBits(word) == 0 }
 
-    /// The top bit of the first byte that doesn't stand for itself in a string, and others behind it.
+    /// Returns a mask with the top bit set in the first byte that needs special handling.
+    ///
+    /// Later bytes may also be marked.
     @inline(__always)
     private static func specialBits(_ word: UInt64) -> UInt64 {
         let ones: UInt64 = 0x0101_0101_0101_0101
         let quote = word ^ ones &* UInt64(UInt8(ascii: "\""))
         let backslash = word ^ ones &* UInt64(UInt8(ascii: "\\"))
-        // A byte's top bit is set where it is less than 0x20, or zero in one of the differences, or beyond ASCII;
-        // what a borrow sets above the first such byte doesn't matter.
+        // A byte's top bit is set if it is below 0x20, is a quote or backslash, or is not ASCII. A borrow can set bits
+        // above the first such byte, but those are ignored.
         let control = (word &- ones &* 0x20) & ~word
         return (control | ((quote &- ones) & ~quote) | ((backslash &- ones) & ~backslash) | word) & ones &<< 7
     }

@@ -1,11 +1,13 @@
 internal import CKernels
 internal import FluentSyntax
 
-/// Values as text: what `str` and `println` show.
+/// A writer that formats values as text for `str` and `println`.
 ///
-/// Collections show as they would be written: `[1 "a" nil]`, `{:a 1}`, `#{1 2}`.
+/// Collections are printed in literal syntax: `[1 "a" nil]`, `{:a 1}`, `#{1 2}`.
 package struct ValueText {
-    /// Longer texts are refused.
+    /// The maximum size of the output.
+    ///
+    /// Longer output is an error.
     package let byteLimit: Int
     package var walk: ValueWalk
 
@@ -14,7 +16,7 @@ package struct ValueText {
         self.walk = walk
     }
 
-    /// Appends a value as `str` shows it: strings raw, nil as nothing.
+    /// Appends a value as `str` formats it: strings are unquoted, and nil is empty.
     @inline(__always)
     package mutating func append(_ value: Value, to buffer: inout ByteBuffer) throws(ValueWalkError) {
         if value.has(.string) || value.has(.symbol) {
@@ -25,7 +27,7 @@ package struct ValueText {
         }
     }
 
-    /// Appends a value as it is shown inside a collection: strings quoted, nil as `nil`.
+    /// Appends a value as it is printed inside a collection: strings are quoted, and nil is `nil`.
     mutating func appendForm(_ value: Value, to buffer: inout ByteBuffer, depth: Int) throws(ValueWalkError) {
         guard buffer.count <= self.byteLimit else { throw .tooLarge }
         switch value.tag {
@@ -90,9 +92,9 @@ package struct ValueText {
     }
 }
 
-/// Numbers as digits.
+/// Conversions between numbers and decimal text.
 package enum NumberText {
-    /// The most bytes that a 64-bit number has.
+    /// The maximum length in bytes of a 64-bit integer in decimal.
     private static let byteLimit = 20
 
     package static func append(_ integer: Int64, to buffer: inout ByteBuffer) {
@@ -105,7 +107,7 @@ package enum NumberText {
         unsafe buffer.accept(upTo: self.write(magnitude: magnitude, to: buffer.end))
     }
 
-    /// Writes a number where there is room for ``byteLimit`` bytes, and answers where it ends.
+    /// Writes a number to `target`, which must have space for ``byteLimit`` bytes, and returns the end address.
     @inline(__always)
     static func write(_ integer: Int64, to target: UnsafeMutablePointer<UInt8>) -> UnsafeMutablePointer<UInt8> {
         guard integer < 0 else { return unsafe self.write(magnitude: UInt64(integer), to: target) }
@@ -125,7 +127,7 @@ package enum NumberText {
         return unsafe self.write(digitsOf: magnitude, to: target)
     }
 
-    /// The last digits first, two at a time.
+    /// Writes the digits from right to left, two at a time.
     private static func write(
         digitsOf magnitude: UInt64,
         to target: UnsafeMutablePointer<UInt8>
@@ -141,12 +143,12 @@ package enum NumberText {
             unsafe first[1] = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: pair &- tens &* 10)
             rest = quotient
         }
-        // What is left is the only digit, or the first, unless there were as many as pairs.
+        // One leading digit remains if the number of digits is odd.
         if unsafe first > target { unsafe target.pointee = UInt8(ascii: "0") &+ UInt8(truncatingIfNeeded: rest) }
         return unsafe end
     }
 
-    /// Decimal digits of a number.
+    /// Returns the number of decimal digits in a number.
     private static func digitCount(_ magnitude: UInt64) -> Int {
         var count = 1
         var rest = magnitude
@@ -157,7 +159,7 @@ package enum NumberText {
         return count &+ (rest >= 1_000 ? 3 : rest >= 100 ? 2 : rest >= 10 ? 1 : 0)
     }
 
-    /// The integer of exactly `[+-]?[0-9]+`, or nil, also where it doesn't fit.
+    /// Parses text of the form `[+-]?[0-9]+`, or returns nil if it does not match or does not fit in 64 bits.
     package static func integer(of text: Bytes) -> Int64? {
         var index = 0
         let isNegative = text.count > 0 && text[0] == UInt8(ascii: "-")
@@ -177,7 +179,9 @@ package enum NumberText {
         return result == .min ? nil : -result
     }
 
-    /// The float of exactly `[+-]?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?`, or nil, also where it is beyond all floats.
+    /// Parses text of the form `[+-]?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?`.
+    ///
+    /// The result is nil if the text does not match or the number is out of range.
     package static func float(of text: Bytes) -> Double? {
         if let value = self.shortFloat(text) { return value }
         var scan = NumberScan(text: text, offset: 0)
@@ -186,9 +190,9 @@ package enum NumberText {
         return value
     }
 
-    /// The float of few digits without an exponent; nil where it is another or none.
+    /// Parses a short float without an exponent, or returns nil for any other text.
     ///
-    /// They make an exact integer, which is divided by an exact power of ten: rounded once.
+    /// The digits form an exact integer that is divided by an exact power of ten, so the result is rounded only once.
     @inline(__always)
     private static func shortFloat(_ text: Bytes) -> Double? {
         guard text.count > 0, text.count <= 15 else { return nil }
@@ -214,11 +218,11 @@ package enum NumberText {
     }
 }
 
-/// Recognises the grammar of decimal numbers.
+/// A scanner for the syntax of decimal numbers.
 struct NumberScan {
     let text: Bytes
     var offset: Int
-    /// Whether a fraction or an exponent was there.
+    /// Whether the number has a fraction or an exponent.
     var isFractional = false
 
     init(text: Bytes, offset: Int) {
@@ -226,7 +230,7 @@ struct NumberScan {
         self.offset = offset
     }
 
-    /// Skips one number; false where there is none.
+    /// Skips one number, or returns false if there is none.
     mutating func skip(allowsPlus: Bool) -> Bool {
         if self.peek == UInt8(ascii: "-") || (allowsPlus && self.peek == UInt8(ascii: "+")) { self.offset += 1 }
         guard self.skipDigits() else { return false }

@@ -1,9 +1,13 @@
-/// What a walk through nested values may cost: shared values can make a small heap an enormous tree.
+/// A cost budget for traversing nested values.
+///
+/// It is needed because shared substructure can make a small heap represent an enormous tree.
 package struct ValueWalk: Sendable {
-    /// Values nested deeper than this aren't compared, printed or encoded.
+    /// The maximum nesting depth of values that can be compared, printed or encoded.
     package static let depthLimit = 512
 
-    /// Values that may still be visited; zero or below stops the walk.
+    /// The number of values that may still be visited.
+    ///
+    /// The traversal stops when this reaches zero.
     package var stepsLeft: Int
 
     package init(stepsLeft: Int = .max) {
@@ -18,14 +22,14 @@ package struct ValueWalk: Sendable {
     }
 }
 
-/// Why a walk through a value stopped.
+/// An error that stops the traversal of a value.
 package enum ValueWalkError: Error, Hashable, Sendable {
     case tooDeep
     case outOfSteps
-    /// The result would be longer than its limit.
+    /// The output would exceed its size limit.
     case tooLarge
-    /// A function, regex, stream or handle where only what can be stored is allowed.
+    /// The value contains a function, regex, stream or handle, which cannot be stored.
     case notStorable(Value.Tag)
-    /// A record of CSV that has other fields than the line of names.
+    /// The fields of a CSV record do not match the header.
     case unlikeHeader
 }

@@ -1,10 +1,10 @@
-/// An integer of many digits to compute with.
+/// A multiple-precision integer for arithmetic.
 ///
-/// Only what doesn't fit 64 bits comes here: memory is allocated for each.
+/// Each instance allocates memory, so this type is used only for values that do not fit in 64 bits.
 ///
 /// Source: Knuth, The Art of Computer Programming, volume 2, 4.3.1, algorithms A, S, M and D.
 struct WideInteger {
-    /// Digits of the longest numbers that are computed with: as many as the largest floats have.
+    /// The maximum number of digits in an operand, which is about that of the largest floats.
     static let digitLimit = 300
 
     private static let base: UInt64 = 1_000_000_000
@@ -12,7 +12,9 @@ struct WideInteger {
 
     private var isNegative: Bool
 
-    /// Nine digits each, the lowest first; the last isn't zero.
+    /// The limbs, with nine decimal digits each and the least significant first.
+    ///
+    /// The last limb is not zero.
     private var limbs: [UInt64]
 
     private init(isNegative: Bool, _ limbs: [UInt64]) {
@@ -31,7 +33,7 @@ struct WideInteger {
         self.init(isNegative: integer < 0, limbs)
     }
 
-    /// An integer or long integer; nil where it has more digits than ``digitLimit``.
+    /// Converts an integer or long integer, or returns nil if it has more digits than ``digitLimit``.
     init?(_ value: Value) {
         guard value.has(.longInteger) else {
             self.init(Int128(value.integer))
@@ -52,7 +54,7 @@ struct WideInteger {
 
     var isZero: Bool { self.limbs.isEmpty }
 
-    /// The same number in as few bits as it needs; nil where there is no memory.
+    /// Returns the number as an integer if it fits and as a long integer otherwise, or nil if the arena is full.
     func value(in arena: inout Arena) -> Value? {
         var buffer = ByteBuffer()
         self.append(to: &buffer)
@@ -60,7 +62,7 @@ struct WideInteger {
         return arena.makeText(.longInteger, copying: buffer.bytes)
     }
 
-    /// Appends its digits.
+    /// Appends the number in decimal.
     func append(to buffer: inout ByteBuffer) {
         if self.isNegative { buffer.append(UInt8(ascii: "-")) }
         guard let highest = self.limbs.last else { return buffer.append(UInt8(ascii: "0")) }
@@ -74,7 +76,7 @@ struct WideInteger {
         }
     }
 
-    /// Whether there are more digits than numbers may have.
+    /// Whether the number has more digits than ``digitLimit``.
     var isTooLong: Bool {
         guard let highest = self.limbs.last else { return false }
         let others = (self.limbs.count - 1) * Self.digitsPerLimb
@@ -112,7 +114,7 @@ extension WideInteger {
         return WideInteger(isNegative: left.isNegative != right.isNegative, limbs)
     }
 
-    /// The quotient cut off towards zero, and the remainder, which has the sign of this number.
+    /// Returns the quotient, truncated towards zero, and the remainder, which has the sign of this number.
     func quotientAndRemainder(dividingBy divisor: WideInteger) -> (quotient: WideInteger, remainder: WideInteger) {
         precondition(!divisor.isZero, "whoever divides has looked at the divisor")
         guard !Self.isLess(self.limbs, divisor.limbs) else { return (WideInteger(0), self) }
@@ -123,7 +125,7 @@ extension WideInteger {
         )
     }
 
-    /// The remainder with the sign of the divisor.
+    /// Returns the remainder with the sign of the divisor.
     func modulo(_ divisor: WideInteger) -> WideInteger {
         let remainder = self.quotientAndRemainder(dividingBy: divisor).remainder
         return remainder.isZero || remainder.isNegative == divisor.isNegative ? remainder : remainder + divisor
@@ -147,7 +149,9 @@ extension WideInteger {
         return limbs + [carry]
     }
 
-    /// `left` isn't less than `right`.
+    /// Returns `left - right`.
+    ///
+    /// `left` must not be less than `right`.
     private static func difference(_ left: [UInt64], _ right: [UInt64]) -> [UInt64] {
         var limbs = left
         var borrow: UInt64 = 0
@@ -185,7 +189,7 @@ extension WideInteger {
             let (quotient, remainder) = self.divided(left, by: right[0])
             return (quotient, [remainder])
         }
-        // With a divisor whose first limb is large the first guess of a digit is at most two too many.
+        // Scaling makes the divisor's top limb large, so that the estimate of each digit is at most two too high.
         let scale = self.base / (right[right.count - 1] + 1)
         var rest = self.scaled(left, by: scale)
         let divisor = Array(self.scaled(right, by: scale).dropLast())
@@ -201,7 +205,9 @@ extension WideInteger {
         return (quotient, self.divided(rest, by: scale).quotient)
     }
 
-    /// The digit by which the highest limbs of `rest` are divided by `divisor`, or one more.
+    /// Estimates the next quotient digit from the top limbs of `rest`.
+    ///
+    /// The estimate is exact or one too high.
     private static func guess(_ rest: ArraySlice<UInt64>, by divisor: [UInt64]) -> UInt64 {
         let count = divisor.count
         let start = rest.startIndex
@@ -218,7 +224,8 @@ extension WideInteger {
         return digit
     }
 
-    /// - Returns: Whether that was more than there is, and one too many has to be given back.
+    /// Subtracts `digit * divisor` from `rest` and returns whether it underflowed, so that `divisor` must be added
+    /// back.
     private static func subtract(
         _ digit: UInt64,
         times divisor: [UInt64],

@@ -1,17 +1,19 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// A map that does nothing but emit fields of its record: such pairs are made without running the machine.
+/// A fast path for a map function that only emits fields of its record, which bypasses the virtual machine.
 ///
-/// What can't be made so is left to the machine, whose errors count.
+/// Records that the fast path cannot handle fall back to the virtual machine, which reports any errors.
 struct FieldEmission: Sendable {
-    /// Which field is the key, and which are the values; ``nothing`` stands for nil.
+    /// The field index of the key.
+    ///
+    /// `values` holds the field indices of the values, with ``nothing`` representing nil.
     let key: Int
     let values: [Int]
 
     private static let nothing = -1
 
-    /// - Returns: Nil where the map does anything else.
+    /// Creates the fast path, or returns nil if the map function does anything other than emit fields.
     init?(_ map: MapFunction, columnCount: Int) {
         let lambda = map.closure.lambda
         guard map.fields != nil, !map.takesKey, case .builtin(.emit, let emitted) = lambda.body.kind,

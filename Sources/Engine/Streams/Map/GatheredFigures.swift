@@ -1,13 +1,15 @@
-/// What a reading subtask has aggregated and not sent on: the windows behind it don't know of it yet.
+/// Metrics on the data that a source subtask has pre-aggregated but not yet sent to the window stage.
 package struct GatheredFigures: Hashable, Sendable {
-    /// One in several slices counts several times.
+    /// The number of keys.
+    ///
+    /// A key that appears in several slices is counted once per slice.
     package var keyCount = 0
     package var bytes = 0
 
-    /// Where the first window ends that holds any of it.
+    /// The end of the earliest window that contains any of this data.
     package var firstEnd: Int64?
 
-    /// Milliseconds by which a record must be behind the end of a window for that to close.
+    /// The number of milliseconds by which a record must be later than the end of a window to close that window.
     package var bound: Int64 = 0
 
     package init(keyCount: Int = 0, bytes: Int = 0) {

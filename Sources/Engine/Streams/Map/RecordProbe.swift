@@ -2,12 +2,14 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The records that have entered and left the steps of one subtask, and what a sample of them has shown.
+/// The number of records that have entered and left the steps of one subtask, with the results of sampling them.
 package struct StepFlow: Hashable, Sendable {
     package var received: Int64 = 0
     package var passed: Int64 = 0
 
-    /// The sampled records that are maps, and a bit for each of ``StepProbe/fields`` that one of them has.
+    /// The number of sampled records that are maps.
+    ///
+    /// `seenFields` has a bit for each of ``StepProbe/fields`` found in one.
     package var examined: Int64 = 0
     package var seenFields: UInt64 = 0
 
@@ -30,7 +32,7 @@ package struct StepFlow: Hashable, Sendable {
     }
 }
 
-/// A ``StepProbe``, compiled.
+/// A compiled ``StepProbe``.
 struct ProbeFunctions: Sendable {
     var fields: [[UInt8]] = []
     var trace: FunctionIndex?
@@ -43,15 +45,17 @@ struct ProbeFunctions: Sendable {
     }
 }
 
-/// Examines a sample of records for as long as a field has not been seen or no record has passed.
+/// A sampler that examines records as long as an expected field has not been seen or no record has passed the steps.
 ///
 /// A healthy stream stops sampling after its first records.
 struct RecordProbe {
-    /// The records that are examined at the start, and after each refill.
+    /// The number of records that are examined at the start.
+    ///
+    /// `refillBudget` is the number after each refill.
     private static let initialBudget = 1_000
     private static let refillBudget = 32
 
-    /// An operator without clock ticks refills its budget after this many records.
+    /// The number of records after which an operator without clock ticks refills its budget.
     private static let refillRecords = 16_384
     private static let exampleFieldLimit = 20
     private static let exampleNameBytesLimit = 40
@@ -67,7 +71,9 @@ struct RecordProbe {
         self.unseenCount = functions.fields.count
     }
 
-    /// Whether the next record is examined; `pairs` counts what has passed so far.
+    /// Returns whether the next record should be examined.
+    ///
+    /// `pairs` is the number of pairs emitted so far.
     @inline(__always)
     func isDue(pairs: Int) -> Bool {
         self.budget > 0 && (self.unseenCount > 0 || (pairs == 0 && self.functions.trace != nil))
@@ -83,7 +89,9 @@ struct RecordProbe {
         self.budget = max(self.budget, min(count, Self.refillBudget))
     }
 
-    /// Takes a record that the map has processed; nil stands for one that cannot be examined.
+    /// Examines a record that the map function has processed.
+    ///
+    /// `record` is nil if it cannot be examined.
     mutating func examine<Host: MachineHost & ~Copyable>(
         _ record: Value?,
         isDropped: Bool,
@@ -94,7 +102,7 @@ struct RecordProbe {
         if record.has(.map) { self.noteFields(of: record) }
         guard isDropped, let trace = self.functions.trace else { return }
         machine.beginCalls()
-        // The map has reported any error of these steps.
+        // The map function has already reported any error in these steps.
         guard let count = try? machine.call(trace, record), count.has(.integer) else { return }
         self.sample.droppingSteps |= 1 << count.integer
     }
@@ -112,7 +120,7 @@ struct RecordProbe {
         }
     }
 
-    /// Records that a field has a value that is not in the text of the record, such as the name of a folder.
+    /// Marks a field as seen whose value comes from outside the record's text, such as from a directory name.
     mutating func noteField(named name: String) {
         for (index, field) in self.functions.fields.enumerated() where self.sample.seenFields & 1 << index == 0 {
             if field.elementsEqual(name.utf8) { self.noteSeen(index) }
@@ -134,12 +142,14 @@ struct RecordProbe {
 extension StreamMapStage {
     package var flow: StepFlow { self.probe.flow(received: self.figures.records, passed: self.figures.pairs) }
 
-    /// Allows the examination of some more records; called at each tick of the clock.
+    /// Allows more records to be examined.
+    ///
+    /// It is called on every clock tick.
     package mutating func refillProbe() { self.probe.refill() }
 
-    /// Processes records one at a time while they are to be examined, at most `left`, which is decremented.
+    /// Processes up to `left` records one at a time while the probe is sampling, and decrements `left`.
     ///
-    /// - Returns: False if the block is done.
+    /// - Returns: False if the block is exhausted.
     mutating func examineRecords(_ left: inout Int) throws(EngineError) -> Bool {
         while left > 0, self.probe.isDue(pairs: self.figures.pairs) {
             left -= 1
@@ -156,7 +166,8 @@ extension StreamMapStage {
         return true
     }
 
-    /// The whole record that was processed last; nil for a tombstone, and if only some columns were decoded.
+    /// Returns the complete record that was processed last, or nil for a tombstone or if only some columns were
+    /// decoded.
     private mutating func lastRecord() -> Value? {
         var box = self.messageDecoder
         switch self.input {
@@ -169,7 +180,7 @@ extension StreamMapStage {
             if !box.field(index).has(.nil) { self.probe.noteField(named: field.name) }
         }
         guard case .json = self.decode.format else { return nil }
-        // A record that was decoded in part may be invalid elsewhere.
+        // A partially decoded record may be invalid in the parts that were skipped.
         return try? JSONReader.read(box.rawBytes, in: &self.machine.workspace.arena)
     }
 }

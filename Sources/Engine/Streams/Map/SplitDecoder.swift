@@ -2,14 +2,17 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The decoder of one split.
+/// The record decoder of one split.
 ///
-/// Behind a pointer, since each access to a field of a class is checked, which would cost as much as a field of a record.
+/// The decoder is stored behind a pointer to avoid the exclusivity check on class properties, which costs as much as
+/// decoding a field.
 @safe
 final class SplitDecoder {
     private let memory: UnsafeMutablePointer<RecordDecoder>
 
-    /// Records that begin before this offset were read before.
+    /// The offset at which reading resumes.
+    ///
+    /// Records that start before it have already been read.
     var firstOffset: Int64 = 0
 
     init(_ step: DecodeStep, place: SplitPlace? = nil, warnings: DataWarnings? = nil) {
@@ -23,7 +26,7 @@ final class SplitDecoder {
         unsafe self.memory.deallocate()
     }
 
-    // A property of the decoder is read where it lies; through ``decoder`` it would be copied as a whole first.
+    // These properties are read in place, because access through ``decoder`` would copy the whole decoder first.
 
     @inline(__always) var hasFields: Bool { unsafe self.memory.pointee.hasFields }
     @inline(__always) var record: Value { unsafe self.memory.pointee.record }
@@ -34,7 +37,9 @@ final class SplitDecoder {
     var nextLineOffset: Int64 { unsafe self.memory.pointee.nextLineOffset }
     @inline(__always) var fieldStart: UnsafeMutablePointer<Value> { unsafe self.memory.pointee.fieldValues }
 
-    /// Goes on to the next record where it is like the one before: see ``RecordDecoder/nextKnown(in:)``.
+    /// Advances to the next record if it has the same layout as the previous one.
+    ///
+    /// See ``RecordDecoder/nextKnown(in:)``.
     @inline(__always)
     func nextKnown(in arena: inout Arena) -> Bool { unsafe self.memory.pointee.nextKnown(in: &arena) }
 
@@ -47,21 +52,23 @@ final class SplitDecoder {
     }
 }
 
-/// Why a record has no event time.
+/// An error in determining the event time of a record.
 enum RecordTimeError: Error, CustomStringConvertible {
     case missing
     case wrongType(String)
     case outOfRange(Int64)
-    /// Seconds with a fraction, or whatever else has no milliseconds to show.
+    /// The time is a float that cannot be taken as milliseconds, such as fractional seconds.
     case fraction(Double)
 
-    /// - Returns: The time, if it can be one.
+    /// Returns the time if it is in the supported range, and throws otherwise.
     static func check(_ time: Int64) throws(RecordTimeError) -> Int64 {
         guard (-SliceGrid.timeLimit...SliceGrid.timeLimit).contains(time) else { throw .outOfRange(time) }
         return time
     }
 
-    /// What is less than a millisecond is dropped; of other units the fraction would be lost.
+    /// Converts a float to a time, dropping fractions of a millisecond.
+    ///
+    /// A fractional time that appears to be in another unit is rejected, because dropping its fraction would lose data.
     static func check(_ time: Double) throws(RecordTimeError) -> Int64 {
         guard let whole = Int64(exactly: time.rounded(.down)) else { throw .fraction(time) }
         guard time == time.rounded(.down) || TimeUnit(seemingOf: whole) == nil else { throw .fraction(time) }

@@ -1,4 +1,4 @@
-/// What a reading subtask has done so far.
+/// The cumulative counters of a source subtask.
 package struct StreamMapFigures: Hashable, Sendable {
     package var records = 0
     package var pairs = 0

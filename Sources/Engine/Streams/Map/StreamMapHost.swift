@@ -1,29 +1,30 @@
 internal import FluentSyntax
 
-/// The world of a stream's map: takes what it emits, a buffer for each column.
+/// The host of a stream's map function, which collects the emitted pairs in one buffer per column.
 struct StreamMapHost: ~Copyable, RecordHost {
-    /// Keys, and the values of the first column.
+    /// The keys and the values of the first column.
     var pairs: PairBuffer
 
-    /// The values of the columns behind the first.
+    /// The values of the remaining columns.
     private(set) var columns: [ColumnBuffer] = []
     private var mark: PairBuffer.Mark
 
-    /// Pairs that are waiting before they are looked up together.
+    /// The number of pairs that are buffered before they are looked up as a batch.
     static let drainCount = 128
 
-    /// What functions reach beside the record.
+    /// The context that functions can access in addition to the record.
     let surroundings: RecordSurroundings
 
-    /// Bytes that one record may emit.
+    /// The maximum number of bytes that one record may emit.
     private let recordBytesLimit: Int
 
-    /// Whether the record emitted more than that, which it may have caught.
+    /// Whether the current record exceeded `recordBytesLimit`, even if the program caught the error.
     private(set) var hasEmittedTooMuch = false
 
     init(columnCount: Int, recordBytesLimit: Int, surroundings: RecordSurroundings) {
         self.surroundings = surroundings
-        // A list of columns is taken apart, so that the machine may add no pair by itself then.
+        // With several columns each emitted list must be unpacked, so the virtual machine may not append pairs
+        // directly.
         self.pairs = PairBuffer(directLimit: columnCount > 1 ? 0 : Self.drainCount - 1)
         self.mark = self.pairs.mark
         for _ in 1..<max(columnCount, 2) where columnCount > 1 { self.columns.append(ColumnBuffer()) }
@@ -66,7 +67,8 @@ struct StreamMapHost: ~Copyable, RecordHost {
 
     /// Emits fields of a record.
     ///
-    /// - Returns: False where the machine must do it; what was emitted is then to be taken back.
+    /// - Returns: False if the virtual machine must process the record. The caller must then roll back what was
+    ///   emitted.
     @inline(__always)
     mutating func emit(_ emission: borrowing FieldEmission, of fields: UnsafeMutablePointer<Value>) -> Bool {
         do {
@@ -80,9 +82,9 @@ struct StreamMapHost: ~Copyable, RecordHost {
         }
     }
 
-    /// Emits fields of a record that can't be refused.
+    /// Emits fields of a record if all of them are simple values that cannot be rejected.
     ///
-    /// - Returns: False, and nothing is emitted, where ``emit(_:of:)`` or the machine must do it.
+    /// - Returns: False, without emitting anything, if ``emit(_:of:)`` or the virtual machine must process the record.
     @inline(__always)
     mutating func emitPlain(_ emission: borrowing FieldEmission, of fields: UnsafeMutablePointer<Value>) -> Bool {
         let key = unsafe fields[emission.key]
@@ -97,21 +99,21 @@ struct StreamMapHost: ~Copyable, RecordHost {
         return true
     }
 
-    /// Whether the pairs that wait are to be passed on.
+    /// Whether the buffered pairs should be flushed.
     @inline(__always)
     var isFull: Bool { self.pairs.count >= Self.drainCount || self.pairs.isHeavy }
 
-    /// Remembers where the buffers stand, for ``truncateToMark()``.
+    /// Saves the current buffer positions for ``truncateToMark()``.
     @inline(__always)
     mutating func setMark() {
         self.mark = self.pairs.mark
         for column in self.columns { column.mark = column.pairs.mark }
     }
 
-    /// Pairs that were there when the mark was set.
+    /// The number of buffered pairs when the mark was set.
     var markCount: Int { self.mark.count }
 
-    /// Takes back what was emitted since, also where a list was refused in its middle.
+    /// Discards everything emitted since the mark was set, including the columns of a partially rejected list.
     mutating func truncateToMark() {
         self.pairs.truncate(to: self.mark)
         for column in self.columns { column.pairs.truncate(to: column.mark) }
@@ -122,7 +124,7 @@ struct StreamMapHost: ~Copyable, RecordHost {
         for column in self.columns { column.pairs.removeAll() }
     }
 
-    /// The value of a column, and its encoding where it isn't a scalar.
+    /// Returns the value of a column, together with its encoding if it is not a scalar.
     @inline(__always)
     func value(_ index: Int, column: Int) -> (Value, Bytes?) {
         guard column == 0 else { return self.columns[column - 1].value(index) }
@@ -134,7 +136,7 @@ struct StreamMapHost: ~Copyable, RecordHost {
 /// The values of one column.
 @safe
 final class ColumnBuffer {
-    // Behind a pointer, since each access to a field of a class is checked, which would cost as much as a value.
+    // A pointer avoids the exclusivity check on class properties, which costs as much as appending a value.
     private let memory: UnsafeMutablePointer<PairBuffer>
     var mark: PairBuffer.Mark
 

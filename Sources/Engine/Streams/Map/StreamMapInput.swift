@@ -1,7 +1,7 @@
 package import ConnectorKit
 internal import WireFormat
 
-/// What a reading stage is working on.
+/// The input that a map stage is currently processing.
 enum StreamMapInput {
     case none
     case block(split: Int)
@@ -10,7 +10,7 @@ enum StreamMapInput {
 }
 
 extension RecordBatch {
-    /// The same rows in memory of their size where most of it is free: slices of a few records may be many.
+    /// Returns a compact copy if the batch is mostly empty, since there may be many slices with few records each.
     func fitted() -> RecordBatch {
         guard self.count < self.capacity / 8, self.count >= Self.headerBytes else { return self }
         let small = RecordBatch(form: self.form, capacity: self.count)
@@ -25,21 +25,22 @@ extension RecordBatch {
 }
 
 extension StreamMapStage {
-    /// Takes messages, which must stay as they are until ``step()`` answers false.
+    /// Starts processing messages, which must remain unchanged until ``step()`` returns false.
     ///
-    /// `numbers`: For each split of their reader the number that ``addSplit(named:latest:origin:isOfMessages:)`` gave.
+    /// `numbers` maps each split of the reader to the index that ``addSplit(named:latest:origin:isOfMessages:)``
+    /// returned.
     package mutating func begin(_ messages: MessageBlock, of reader: any StreamReader, numbers: [Int]) {
         self.surroundings.beginBlock(of: reader, numbers: numbers)
         self.input = .messages(messages, next: 0)
     }
 
-    /// Takes records of a keyed stage, which must stay as they are until ``step()`` answers false.
+    /// Starts processing the output of a keyed stage, which must remain unchanged until ``step()`` returns false.
     package mutating func begin(_ records: EmittedRecords) {
         self.probe.refill(afterRecords: records.count)
         self.input = .records(records, next: 0)
     }
 
-    /// Returns the ``MessageMetadata`` of the record that is being processed; nil if it has none.
+    /// Returns the ``MessageMetadata`` of the current record, or nil if it has none.
     mutating func currentMetadata() -> Bytes? {
         switch self.input {
         case .none, .block: nil
@@ -48,6 +49,6 @@ extension StreamMapStage {
         }
     }
 
-    /// What is on its way to side outputs, to be taken, in the order of the definition.
+    /// The pending output blocks of the side outputs, in definition order.
     package var sideBlocks: [OutputBlock] { self.surroundings.sideBlocks }
 }

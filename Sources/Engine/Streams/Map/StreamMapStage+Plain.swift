@@ -1,13 +1,14 @@
 internal import FluentSyntax
 
-/// Records of a block that ask for nothing but to be counted: most of most streams.
+/// The fast path for records that only need to be aggregated, which is the common case.
 extension StreamMapStage {
-    /// Takes the records that come next as long as each is decoded to fields that are emitted as they are, and lies in the slice
-    /// of the one before; at most `left`, which becomes less.
+    /// Processes up to `left` consecutive records on the fast path, and decrements `left`.
     ///
-    /// Of such records nothing is marked, since nothing of them can be refused, and nobody is told anything about their times.
+    /// A record qualifies if its decoded fields are emitted unchanged and it is in the same slice as the previous
+    /// record.
+    /// Such records cannot be rejected, so no rollback mark is set, and their times are not reported individually.
     ///
-    /// - Returns: Whether the decoder has another record, which is to be processed as such.
+    /// - Returns: Whether the decoder has stopped at a record that must be processed on the general path.
     mutating func takePlainRecords(_ left: inout Int) -> Bool {
         guard case .block(let split) = self.input, let emission = self.functions.emission,
             let run = self.clock.run(of: split),
@@ -28,7 +29,7 @@ extension StreamMapStage {
         _ clock: inout ClockRun,
         _ left: inout Int
     ) -> Bool {
-        // What is beyond isn't a time, though the slice may hold it.
+        // The slice may extend past the range of valid times.
         let start = max(self.span.start, -SliceGrid.timeLimit)
         let end = min(self.span.end, SliceGrid.timeLimit + 1)
         let timeField = self.functions.mapFieldCount

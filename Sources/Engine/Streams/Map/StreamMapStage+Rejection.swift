@@ -1,9 +1,9 @@
 internal import FluentSyntax
 internal import ConnectorKit
 
-/// Records that fail.
+/// The handling of records that cause errors.
 extension StreamMapStage {
-    /// Leaves a record out, or fails, as the policy says.
+    /// Skips the record or throws, depending on the error policy.
     mutating func reject(_ box: SplitDecoder, _ error: any Error) throws(EngineError) {
         switch error {
         case let error as EvaluationError:

@@ -1,14 +1,14 @@
 package import ConnectorKit
 
-/// The times of records.
+/// The handling of event time.
 extension StreamMapStage {
-    /// Records behind a time don't move event time from now on.
+    /// Sets the time after which records no longer advance event time.
     package mutating func setHorizon(_ time: Int64) { self.clock.horizon = time }
 
-    /// Nothing will come of a split any more, of which all messages were processed.
+    /// Marks a split as finished, after all of its messages have been processed.
     package mutating func finish(_ split: Int) { self.clock.finish(split) }
 
-    /// The event time of the first record of a block, where it has one that can be told; the block is only looked at.
+    /// Returns the event time of a block's first record, if it can be determined, without consuming the block.
     package mutating func firstTime(of block: SourceBlock, split: Split, origin: SplitOrigin?) -> Int64? {
         self.surroundings.beginBlock(from: origin)
         let box = SplitDecoder(self.decode, place: origin?.place)
@@ -19,7 +19,7 @@ extension StreamMapStage {
         return time ?? nil
     }
 
-    /// The event time of the record that was decoded.
+    /// Returns the event time of the current record.
     mutating func time(_ box: SplitDecoder, _ sourceTime: Int64?) throws -> Int64 {
         guard let function = self.functions.time else {
             guard let sourceTime else { throw RecordTimeError.missing }

@@ -3,13 +3,11 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WireFormat
 
-/// One subtask that reads a stream: decodes records, gives them their times, runs the map, and aggregates what it emits by
-/// slice and key before anything is shipped.
+/// The map stage of one stream subtask: decodes, timestamps, maps and pre-aggregates records by slice and key.
 ///
-/// ## Order of calls
-/// `addSplit` for each split; then in any order `begin` with a block and after each of them `step` until it answers false,
-/// `endSplit` behind a split's last block, and `advance`, which may send a watermark. `advance`, `barrier` and `end` may come
-/// between two steps of a block. After each call `takeReady` gives what is to be sent, in order.
+/// Call `addSplit` for each split. Then, in any order, call `begin` with a block followed by `step` until it
+/// returns false, `endSplit` after a split's last block, and `advance`. `advance`, `barrier` and `end` may be
+/// called between two steps of a block. After each call, `takeReady` returns the elements to send, in order.
 package struct StreamMapStage: ~Copyable {
     var machine: Machine<StreamMapHost>
     let functions: StreamFunctions
@@ -18,7 +16,7 @@ package struct StreamMapStage: ~Copyable {
     let windows: StreamWindows
     private(set) var decoders: [SplitDecoder] = []
 
-    /// Decodes messages, which come one by one.
+    /// The decoder for messages, which arrive individually.
     let messageDecoder: SplitDecoder
     var surroundings: StageSurroundings
     private var splitNames: [String] = []
@@ -28,19 +26,20 @@ package struct StreamMapStage: ~Copyable {
     private var tables: OpenTables
     private let tableBytesLimit: Int
 
-    /// The slice of the pairs that wait in the host, and their times where anybody wants them.
+    /// The slice of the pairs that are buffered in the host.
+    ///
+    /// `pairTimes` holds their times if the layout needs them.
     private(set) var span = SliceSpan.none
     var pairTimes: [Int64] = []
     private var rows: RowOutput
     private var ready: [RoutedElement] = []
     private var readyBytes = 0
 
-    /// The watermark that was sent last.
     package private(set) var sentWatermark = WatermarkTracker.none
     private var saysIdle = false
     private var buffer = ByteBuffer()
 
-    /// Where the states of records that are shipped one by one are made.
+    /// Scratch space for building the aggregate states of records that are sent individually.
     private var scratch: SliceBox
     private var scratchCount = 0
     private static let scratchLimit = 1_024
@@ -49,11 +48,11 @@ package struct StreamMapStage: ~Copyable {
     var examples = RejectedExamples()
     var probe: RecordProbe
 
-    /// Lines for the dead-letter sink, to be taken.
+    /// The pending lines for the dead-letter sink.
     package let deadLetters: OutputBlock?
     private static let recordsPerStep = 64
 
-    /// Of tables of slices that no window needs yet.
+    /// The size limit for tables of slices that are held back because no window needs them yet.
     private static let heldBytesLimit = 256 << 20
     private static let fullBytes = 1 << 20
 
@@ -87,7 +86,7 @@ package struct StreamMapStage: ~Copyable {
         self.deadLetters = deadLetters
     }
 
-    /// What it has gathered and not sent on yet.
+    /// Metrics on the data that has been pre-aggregated but not sent yet.
     package var gathered: GatheredFigures {
         var figures = GatheredFigures(keyCount: self.tables.keyCount, bytes: self.tables.bytes)
         figures.bound = self.clock.bound
@@ -96,12 +95,13 @@ package struct StreamMapStage: ~Copyable {
         return figures
     }
 
-    /// The first records that were rejected, for the summary.
+    /// The first rejected records, which are shown in the summary.
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
 
-    /// Adds a split and returns its number; `latest` is the largest time seen of it, or expected first.
+    /// Adds a split and returns its index.
     ///
-    /// `isOfMessages`: Whether its records come one by one, so that it needs no decoder of its own: there may be very many.
+    /// `latest` is the highest event time seen in the split, or the first time expected from it. `isOfMessages` means
+    /// that its records arrive individually. Such splits share one decoder, because there may be very many of them.
     package mutating func addSplit(
         named name: String,
         latest: Int64,
@@ -117,46 +117,47 @@ package struct StreamMapStage: ~Copyable {
         return self.clock.addSplit(latest: latest)
     }
 
-    /// The name of a split.
     package func splitName(_ number: Int) -> String { self.splitNames[number] }
 
-    /// Leaves out the records of a split before a position: they were read before.
+    /// Skips the records of a split before a position, because they have already been read.
     package mutating func skipRecords(before position: Int64, of split: Int) {
         self.decoders[split].firstOffset = position
     }
 
-    /// A position that lies behind the last record that was read of a split, and not behind the next.
+    /// Returns a position after the start of the split's last processed record and not after the start of the next one.
     package func positionBehindLastRecord(of split: Int) -> Int64 { self.decoders[split].recordOffset + 1 }
 
-    /// Event time has come to its end: every window is fired.
+    /// Advances event time to its end, which fires every window.
     package mutating func endTime() {
         self.drain()
         self.sentWatermark = WatermarkTracker.end
         self.ready.append(RoutedElement(destination: nil, element: .watermark(WatermarkTracker.end)))
     }
 
-    /// Goes on from a checkpoint, whose windows were fired up to this watermark; that time is at its end is said once more.
+    /// Restores the watermark from a checkpoint.
+    ///
+    /// If it was the final watermark, it will be sent again.
     package mutating func restore(sentWatermark: Int64) { self.sentWatermark = min(sentWatermark, .max - 1) }
 
-    /// Where the line begins that is read next of a split, whose block is one of lines.
+    /// Returns the offset of the next line to read in a split whose current block consists of lines.
     package func positionOfNextLine(of split: Int) -> Int64 { self.decoders[split].nextLineOffset }
 
-    /// Messages at the beginning of the block that were processed; 0 where there is no block of messages.
+    /// The number of messages processed in the current block, or 0 if there is no block of messages.
     package var processedMessageCount: Int {
         guard case .messages(_, let next) = self.input else { return 0 }
         return next
     }
 
-    /// Takes a block of a split, which must stay as it is until ``step()`` answers false.
+    /// Starts processing a block of a split, which must remain unchanged until ``step()`` returns false.
     package mutating func begin(_ block: SourceBlock, of split: Split, number: Int) {
         self.surroundings.beginBlock(of: number)
         self.decoders[number].decoder.begin(block, of: split)
         self.input = .block(split: number)
     }
 
-    /// Works on the block for a while.
+    /// Processes a bounded number of records from the current block.
     ///
-    /// - Returns: False when it is done.
+    /// - Returns: False when the block is exhausted.
     package mutating func step() throws(EngineError) -> Bool {
         var left = Self.recordsPerStep
         if self.probe.isDue(pairs: self.figures.pairs), try !self.examineRecords(&left) { return false }
@@ -173,10 +174,10 @@ package struct StreamMapStage: ~Copyable {
         return true
     }
 
-    /// Whether what is ready should be sent before more is done.
+    /// Whether the pending output should be sent before more input is processed.
     package var isFull: Bool { self.readyBytes + self.rows.readyBytes > Self.fullBytes }
 
-    /// The last block of a split was processed.
+    /// Finishes a split after its last block has been processed.
     package mutating func endSplit(_ number: Int) throws(EngineError) {
         self.surroundings.beginBlock(of: number)
         self.decoders[number].decoder.endResource()
@@ -189,7 +190,7 @@ package struct StreamMapStage: ~Copyable {
 
     package mutating func setIdle(_ split: Int) { self.clock.setIdle(split) }
 
-    /// Processes the record that the decoder of the block has.
+    /// Processes the record that the block's decoder has already decoded.
     private mutating func processDecoded() throws(EngineError) -> Bool {
         guard case .block(let split) = self.input else { return false }
         self.beginDecoded()
@@ -216,7 +217,7 @@ package struct StreamMapStage: ~Copyable {
         }
     }
 
-    /// A record that a keyed stage handed on.
+    /// Processes a record that a keyed stage emitted.
     private mutating func process(_ records: EmittedRecords, _ index: Int) throws(EngineError) -> Bool {
         let time = records.time(index)
         let place = RecordPlace(resource: self.splitNames[0], offset: Int64(index))
@@ -229,7 +230,7 @@ package struct StreamMapStage: ~Copyable {
 
     private mutating func process(_ message: StreamMessage) throws(EngineError) -> Bool {
         guard let value = unsafe message.value else {
-            // A tombstone says that a key is gone: there is no record to look at.
+            // A tombstone marks the deletion of a key and contains no record to process.
             self.figures.records += 1
             return true
         }
@@ -248,7 +249,6 @@ package struct StreamMapStage: ~Copyable {
         }
     }
 
-    /// Decodes a record, and processes it.
     private mutating func process(
         _ box: SplitDecoder,
         split: Int,
@@ -267,7 +267,7 @@ package struct StreamMapStage: ~Copyable {
         return true
     }
 
-    /// Gives the next record its full limits; values that were decoded of it stay.
+    /// Resets the per-record limits for the next record, keeping the values that were already decoded from it.
     private mutating func beginDecoded() {
         self.machine.beginCalls()
         self.machine.host.beginRecord()
@@ -275,7 +275,6 @@ package struct StreamMapStage: ~Copyable {
         self.machine.host.setMark()
     }
 
-    /// Processes the record that a decoder has.
     private mutating func processDecoded(
         _ box: SplitDecoder,
         split: Int,
@@ -288,7 +287,7 @@ package struct StreamMapStage: ~Copyable {
             if self.clock.observe(time, in: split) { self.clock.findings.setPlace(box.place) }
             self.surroundings.setTime(time)
             self.beginTime(time)
-            // Pairs of another slice have gone since.
+            // The pairs of another slice may have been flushed since the mark was set.
             self.machine.host.setMark()
             try self.functions.callMap(&self.machine, box)
             if self.machine.host.hasEmittedTooMuch { throw self.machine.host.emittedTooMuch }
@@ -298,7 +297,7 @@ package struct StreamMapStage: ~Copyable {
         }
     }
 
-    /// Passes on the pairs that wait where the record's belong to another slice.
+    /// Flushes the buffered pairs if the time belongs to a different slice.
     private mutating func beginTime(_ time: Int64) {
         guard !self.span.contains(time), case .sliced(let grid) = self.windows.kind else { return }
         self.takePairs()
@@ -326,14 +325,14 @@ package struct StreamMapStage: ~Copyable {
         if self.machine.host.isFull { self.takePairs() }
     }
 
-    /// Whether a window of the record may have been fired.
+    /// Returns whether a window containing the record may already have fired.
     @inline(__always)
     func isPerhapsLate(_ time: Int64) -> Bool {
         guard self.sentWatermark != WatermarkTracker.none else { return false }
         return (self.windows.isAggregated ? self.span.firstWindowEnd - 1 : time) <= self.sentWatermark
     }
 
-    /// Ships a pair as a record of its own.
+    /// Sends a pair as an individual record.
     private mutating func ship(_ index: Int, time: Int64, record: Bytes?) {
         let (key, longKey) = unsafe self.machine.host.key(index)
         if self.scratchCount == Self.scratchLimit {
@@ -349,12 +348,12 @@ package struct StreamMapStage: ~Copyable {
         unsafe self.scratch.table.encode(states, into: &self.buffer)
         self.buffer.replace(at: 8, littleEndian: UInt32(self.buffer.count - TimedRow.headerBytes))
         if let record { self.buffer.append(record) }
-        // Late ones must not overtake what their key got before.
+        // A late record must not overtake earlier data for its key.
         if self.openForm != .timed { self.flushRows(as: .timed) }
         unsafe self.append(key, longKey)
     }
 
-    /// What the batches hold that are being filled.
+    /// The kind of content in the batches that are being filled.
     private enum OpenForm: Equatable {
         case timed
         case slice(Int64)
@@ -382,7 +381,6 @@ package struct StreamMapStage: ~Copyable {
 
     // MARK: Slices
 
-    /// Aggregates the pairs that wait.
     mutating func takePairs() {
         let count = self.machine.host.pairs.count
         guard count > 0 else { return }
@@ -393,10 +391,10 @@ package struct StreamMapStage: ~Copyable {
         self.drain()
     }
 
-    /// All subtasks of the next stage are in this process, and take tables as they are.
+    /// Switches to passing tables by reference, which requires all subtasks of the next stage to be in this process.
     package mutating func handOverTables() { self.tables.handOver() }
 
-    /// Ships every slice that begins at or before a time, oldest first.
+    /// Sends every slice that starts at or before a time, oldest first.
     private mutating func drainSlices(upTo time: Int64) {
         if self.tables.areHandedOver { self.flushRows(as: .timed) }
         for (destination, tables) in self.tables.takeShipped(through: time) {
@@ -411,7 +409,7 @@ package struct StreamMapStage: ~Copyable {
         }
     }
 
-    /// Sends the batches on that are being filled, and says what the next ones hold.
+    /// Sends the partially filled batches and sets the kind of content for the next ones.
     private mutating func flushRows(as form: OpenForm) {
         self.rows.flush()
         for batch in self.rows.takeReady() {
@@ -427,7 +425,9 @@ package struct StreamMapStage: ~Copyable {
         self.openForm = form
     }
 
-    /// Ships everything that is held: before a barrier, and at the end.
+    /// Sends all buffered data.
+    ///
+    /// It is called before a barrier and at the end of the input.
     package mutating func drain() {
         self.takePairs()
         self.drainSlices(upTo: .max)
@@ -436,18 +436,18 @@ package struct StreamMapStage: ~Copyable {
 
     // MARK: Watermarks
 
-    /// Sends the watermark on where it has come far enough to matter, or where `isForced` any that is new.
+    /// Sends the current watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
     ///
-    /// `isComplete`: Whether no other split will be added.
+    /// `isComplete` means that no more splits will be added.
     package mutating func advance(isComplete: Bool, isForced: Bool) {
         let watermark = self.clock.advance(isComplete: isComplete)
         self.pass(watermark, isIdle: self.clock.isWhollyIdle, isForced: isForced)
     }
 
-    /// Sends a watermark on where it has come far enough to matter, or where `isForced` any that is new.
+    /// Sends a watermark if it may fire a window or, if `isForced` is true, if it has advanced at all.
     package mutating func pass(_ watermark: Int64, isIdle: Bool, isForced: Bool) {
         self.takePairs()
-        // Records that were shipped one by one are waited for: late ones fire at once.
+        // Individual records must not be held back, because late ones fire their windows immediately.
         self.flushRows(as: .timed)
         if watermark > self.sentWatermark {
             guard isForced || self.windows.mayFire(between: self.sentWatermark, and: watermark) else { return }
@@ -462,19 +462,19 @@ package struct StreamMapStage: ~Copyable {
             self.saysIdle = true
             self.ready.append(RoutedElement(destination: nil, element: .idle))
         } else if self.saysIdle, !isIdle {
-            // Awake again, and no further than it was: it says so.
+            // The subtask is active again. Repeating the unchanged watermark clears its idle status downstream.
             self.saysIdle = false
             self.ready.append(RoutedElement(destination: nil, element: .watermark(self.sentWatermark)))
         }
     }
 
-    /// Sends on what it holds, and what time it is then.
+    /// Sends all buffered data, followed by a tick with the current time.
     package mutating func pass(clock now: Int64) {
         self.drain()
         self.ready.append(RoutedElement(destination: nil, element: .tick(now)))
     }
 
-    /// The checkpoint of this number comes here: everything before it is shipped.
+    /// Sends all buffered data, followed by the barrier of a checkpoint.
     package mutating func barrier(_ checkpoint: Int64) {
         self.drain()
         self.ready.append(RoutedElement(destination: nil, element: .barrier(checkpoint)))

@@ -1,9 +1,9 @@
-/// Records that a stage hands on, with their event times, in one run of bytes.
+/// A contiguous buffer of the records that a stage emits, with their event times.
 ///
-/// One subtask owns them and uses them again.
+/// It is owned and reused by a single subtask.
 package final class EmittedRecords {
     private struct Entry {
-        /// Where it begins: the bytes of its key, if they are wanted, then its own, then its metadata up to the next entry.
+        /// The offset of the entry, which consists of the optional key, the record, and metadata up to the next entry.
         let start: Int
         let keyCount: Int
         let count: Int
@@ -15,28 +15,30 @@ package final class EmittedRecords {
 
     package var count: Int { self.entries.count }
 
-    /// Bytes of all of them.
+    /// The total size of the records in bytes.
     package var byteCount: Int { self.buffer.count }
 
-    /// Memory that is kept from one time to the next.
+    /// The buffer capacity that is retained for reuse.
     private static let keptBytes = 4 << 20
 
     func time(_ index: Int) -> Int64 { self.entries[index].time }
 
-    /// The encoding of the key that it was made for; nil where nobody wants it.
+    /// Returns the encoded key for which a record was emitted, or nil if keys are not kept.
     func key(_ index: Int) -> Bytes? {
         let entry = self.entries[index]
         return entry.keyCount == 0 ? nil : self.buffer.slice(entry.start, entry.start + entry.keyCount)
     }
 
-    /// The encoding of the record: valid until something is added.
+    /// Returns an encoded record.
+    ///
+    /// The bytes are valid until the next append.
     func record(_ index: Int) -> Bytes {
         let entry = self.entries[index]
         let start = entry.start + entry.keyCount
         return self.buffer.slice(start, start + entry.count)
     }
 
-    /// The ``MessageMetadata`` of the record's source message; nil if it has none.
+    /// Returns the ``MessageMetadata`` of a record's source message, or nil if it has none.
     func metadata(_ index: Int) -> Bytes? {
         let entry = self.entries[index]
         let start = entry.start + entry.keyCount + entry.count
@@ -44,7 +46,7 @@ package final class EmittedRecords {
         return start == end ? nil : self.buffer.slice(start, end)
     }
 
-    /// Gives the last record its metadata.
+    /// Attaches metadata to the last record.
     func appendMetadata(_ metadata: Bytes) { self.buffer.append(metadata) }
 
     func append(_ record: Bytes, time: Int64, key: Bytes?) {
@@ -68,7 +70,7 @@ package final class EmittedRecords {
         self.entries.append(Entry(start: start, keyCount: keyCount, count: count, time: time))
     }
 
-    /// Takes back all but the first so many.
+    /// Discards all but the first `count` records.
     func truncate(to count: Int) {
         guard count < self.entries.count else { return }
         self.buffer.truncate(to: self.entries[count].start)

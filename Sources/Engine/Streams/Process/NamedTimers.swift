@@ -1,11 +1,11 @@
 internal import FluentSyntax
 
-/// The calls of `set-timer` and `clear-timer` with a name that one call of a function has made, in their order.
+/// The `set-timer` and `clear-timer` calls for named timers that one function invocation has made, in order.
 struct NamedTimerChanges: ~Copyable {
     private var names = ByteBuffer()
     private var changes: [(start: Int, end: Int, time: Int64?)] = []
 
-    /// The place of the last of them in the program.
+    /// The source location of the last call.
     private(set) var range = SourceRange(start: 0, end: 0)
 
     var count: Int { self.changes.count }
@@ -50,18 +50,18 @@ struct NamedTimerChanges: ~Copyable {
 
 /// The named timers of one key.
 ///
-/// The store knows only the times of a key's timers. The names are stored in front of the key's state, so that they are
-/// spilled, checkpointed and rescaled with it. A key without named timers has the plain state.
+/// The state store records only the times of a key's timers. The names are stored as a prefix of the key's state, so
+/// that they are spilled, checkpointed and rescaled with it. The state of a key without named timers has no prefix.
 ///
 /// | bytes      | field                                                                  |
 /// | ---------- | ---------------------------------------------------------------------- |
-/// | u8         | ``mark``, with which no value starts                                   |
+/// | u8         | ``mark``, which is never the first byte of an encoded value            |
 /// | i64        | the event time at which the state was written                          |
 /// | u32        | the number of timers                                                   |
 /// | each timer | i64 time, u32 length and encoding of the name, in the order of setting |
-/// | –          | the state; nothing if the key has none                                 |
+/// | –          | the state, or nothing if the key has none                              |
 ///
-/// An entry with an empty name stands for a timer without a name that shares its time with a named one.
+/// An entry with an empty name represents an unnamed timer that has the same time as a named one.
 struct NamedTimers: ~Copyable {
     private struct Entry {
         let time: Int64
@@ -73,7 +73,7 @@ struct NamedTimers: ~Copyable {
 
     private static let mark: UInt8 = 0xF0
 
-    /// The most bytes that precede the state.
+    /// The maximum size of the prefix that precedes the state.
     static let bytesLimit = 13 + ProcessLimits.namedTimers * (2 * 12 + ProcessLimits.timerNameBytes)
 
     private var entries: [Entry] = []
@@ -83,10 +83,12 @@ struct NamedTimers: ~Copyable {
     /// Whether the key had named timers when it was loaded.
     private(set) var isStored = false
 
-    /// Before ``settle()``, the times that have lost a timer; after it, those that the store must remove.
+    /// The times from which a timer was removed.
+    ///
+    /// After ``settle()``, only the times that the store must remove.
     private(set) var releasedTimes: [Int64] = []
 
-    /// Reads what the store has for a key, and returns the state in it.
+    /// Loads the named timers from a key's stored value and returns the state that follows them.
     @inline(__always)
     mutating func load(_ stored: StoredState?) throws(ValueDecodingError) -> StoredState? {
         if self.isStored || self.names.count > 0 { self.reset() }
@@ -137,7 +139,7 @@ struct NamedTimers: ~Copyable {
 
     func hasTimer(at time: Int64) -> Bool { self.entries.contains { $0.time == time && $0.isNamed } }
 
-    /// Removes the named timer that was set first for a time, and returns its name, which is valid until the next `set`.
+    /// Removes the first named timer that was set for a time and returns its name, which is valid until the next `set`.
     mutating func take(at time: Int64) -> Bytes? {
         guard let index = self.entries.firstIndex(where: { $0.time == time && $0.isNamed }) else { return nil }
         let entry = self.entries.remove(at: index)
@@ -150,24 +152,26 @@ struct NamedTimers: ~Copyable {
         self.releasedTimes.append(self.entries.remove(at: index).time)
     }
 
-    /// Adds a timer whose name is not set; `isTimeTaken` says whether the store had a timer at that time already.
+    /// Adds a timer with a name that is not in use.
+    ///
+    /// `isTimeTaken` is whether the store already had a timer at that time.
     mutating func set(_ name: Bytes, at time: Int64, isTimeTaken: Bool) {
         if isTimeTaken, !self.isListed(time) { self.append(nil, at: time) }
         self.append(name, at: time)
     }
 
-    /// Records a timer without a name, if named ones have or had its time.
+    /// Records an unnamed timer if a named timer has, or had, the same time.
     mutating func noteUnnamed(at time: Int64) {
         guard self.isListed(time), !self.entries.contains(where: { $0.time == time && !$0.isNamed }) else { return }
         self.append(nil, at: time)
     }
 
-    /// Whether the entries account for the store's timer at this time.
+    /// Returns whether the entries account for the store's timer at this time.
     private func isListed(_ time: Int64) -> Bool {
         self.entries.contains { $0.time == time } || self.releasedTimes.contains(time)
     }
 
-    /// Decides which times have no timer left; a timer without a name that remains alone needs no entry.
+    /// Determines which times have no timers left, and drops the entries of unnamed timers that no longer share a time.
     mutating func settle() {
         var keptCount = 0
         for index in self.releasedTimes.indices {
@@ -183,7 +187,9 @@ struct NamedTimers: ~Copyable {
         }
     }
 
-    /// Checks that the changes leave the key within its limits; `timerCount` counts the times that it has or gets otherwise.
+    /// Checks that the changes keep the key within its limits.
+    ///
+    /// `timerCount` is its number of timers without the changes.
     func checkLimit(_ changes: borrowing NamedTimerChanges, store timerCount: Int) throws(EvaluationError) {
         let count = self.entries.count(where: \.isNamed)
         if count + changes.count <= ProcessLimits.namedTimers, timerCount + changes.count <= ProcessLimits.timers {
@@ -203,10 +209,10 @@ struct NamedTimers: ~Copyable {
         throw EvaluationError(.invalidArgument(operation: Builtin.setTimer.name, reason: reason), at: changes.range)
     }
 
-    /// Returns what the store keeps for a key with these timers and a state; nil if that is nothing.
+    /// Returns the value to store for these timers and a state, or nil if there is nothing to store.
     mutating func encode(with state: StoredState?) -> StoredState? {
         self.encoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
-        // The names must outlive a `:ttl` until their timers have fired.
+        // The names must not expire with `:ttl` before their timers have fired.
         var keptFrom = state?.writtenAt
         if !self.entries.isEmpty {
             self.encoding.append(Self.mark)

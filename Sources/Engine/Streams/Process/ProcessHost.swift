@@ -2,14 +2,14 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The world of the functions of a `process`: what they emit and alert, and the state of the key that they are called for.
+/// The host of the functions of a `process` stage, which collects their output and alerts and provides keyed state.
 ///
-/// What a call changes waits here until it has come to its end without an error.
+/// The changes that a call makes are buffered here until it completes without an error.
 struct ProcessHost: ~Copyable, MachineHost {
-    /// What a call did to the state of its key.
+    /// The change that a call made to the state of its key.
     enum Change: Equatable {
         case none
-        /// To the value in ``written``.
+        /// The state was set to the value in ``written``.
         case set
         case removed
     }
@@ -18,15 +18,15 @@ struct ProcessHost: ~Copyable, MachineHost {
     let alerts = OutputBlock()
     private let jobName: String
 
-    /// Whether the records that are emitted are told their key.
+    /// Whether emitted records carry their key.
     private let keepsKeys: Bool
     private let hasTimers: Bool
     private let recordBytesLimit: Int
 
-    /// What functions reach beside the record.
+    /// The context that functions can access in addition to the record.
     private let surroundings: RecordSurroundings
 
-    /// Whom it is called for, and at which event time.
+    /// The key of the current call.
     private var key: StateKey?
     private var keyBytes = ByteBuffer()
     private var time: Int64 = 0
@@ -35,7 +35,7 @@ struct ProcessHost: ~Copyable, MachineHost {
     /// The ``MessageMetadata`` that emitted records inherit.
     var metadata: Bytes?
 
-    /// The state of the key as it is kept: not moved during a call.
+    /// The stored state of the key, whose address is stable during a call.
     private var kept: Bytes?
     private(set) var change = Change.none
     private(set) var written = ByteBuffer()
@@ -58,7 +58,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         self.recordBytesLimit = recordBytesLimit
     }
 
-    /// The next call is for this key.
+    /// Prepares for a call on the given key.
     mutating func begin(
         _ key: StateKey,
         keyEncoding: Bytes?,
@@ -129,7 +129,8 @@ struct ProcessHost: ~Copyable, MachineHost {
     // MARK: State
 
     private func state(at range: SourceRange, in arena: inout Arena) throws(EvaluationError) -> Value {
-        // What was set in this call may be set again while values point at it; what is kept stays as it is.
+        // A value set in this call is copied, since it may be overwritten while in use. The stored state does not
+        // change.
         let (bytes, text): (Bytes?, ValueCodec.TextStorage) =
             switch self.change {
             case .none: (self.kept, .borrowed)
@@ -195,7 +196,7 @@ struct ProcessHost: ~Copyable, MachineHost {
             let reason = "\(value.integer) isn't a time: milliseconds since 1970 are expected"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
-        // Otherwise it would fire itself for ever.
+        // Otherwise the timer could trigger itself forever.
         guard !self.isTimer || value.integer > self.time else {
             let reason = "on-timer can only set timers behind its own time, \(self.time)"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
@@ -211,7 +212,7 @@ struct ProcessHost: ~Copyable, MachineHost {
 
     // MARK: Alerts
 
-    /// One JSON line: `time`, `job`, `key`, `arguments`.
+    /// Writes an alert as one JSON line with the fields `time`, `job`, `key` and `arguments`.
     private mutating func alert(
         _ arguments: [Value],
         at range: SourceRange,
@@ -233,15 +234,15 @@ struct ProcessHost: ~Copyable, MachineHost {
     }
 }
 
-/// What one key may take.
+/// The resource limits for each key.
 enum ProcessLimits {
-    /// Bytes of its encoded state.
+    /// The maximum size of the encoded state in bytes.
     static let stateBytes = 16 << 20
 
-    /// Timers at different times.
+    /// The maximum number of timers with distinct times.
     static let timers = 10_000
 
-    /// Timers with a name, which are searched linearly, and the bytes of an encoded name.
+    /// The maximum number of named timers, which are searched linearly.
     static let namedTimers = 1_000
     static let timerNameBytes = 256
 }

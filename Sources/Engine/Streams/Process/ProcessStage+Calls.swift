@@ -1,11 +1,11 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// Calls `on-event` and `on-timer`, and applies what they did to the state and the timers of their key.
+/// The calls to `on-event` and `on-timer`, and the application of their changes to a key's state and timers.
 extension ProcessStage where Store: ~Copyable {
-    /// Calls `on-event`.
+    /// Calls `on-event` for a record.
     ///
-    /// - Returns: False if a timer has fired instead, so that the record must be taken again.
+    /// - Returns: False if a timer fired instead, in which case the record must be processed again.
     mutating func process(
         _ record: Bytes,
         _ metadata: Bytes?,
@@ -111,7 +111,7 @@ extension ProcessStage where Store: ~Copyable {
             // A named timer has fired even if its call failed.
             self.machine.host.discardChanges()
         }
-        // Timers that are set at the end of time would never come to an end.
+        // Timers set after the final watermark are ignored, because they could keep firing forever.
         let setsTimers = record != nil || self.watermark != WatermarkTracker.end
         let writtenAt = max(stored?.writtenAt ?? time, time)
         guard !self.named.isStored, self.machine.host.namedChanges.isEmpty else {
@@ -126,7 +126,7 @@ extension ProcessStage where Store: ~Copyable {
         for timer in self.machine.host.timers { self.store.addTimer(at: timer, of: key) }
     }
 
-    /// Applies a call for a key that has, or gets, named timers.
+    /// Applies the changes of a call for a key that has named timers or is setting some.
     private mutating func commitNamed(_ key: StateKey, _ stored: StoredState?, writtenAt: Int64, setsTimers: Bool) {
         for time in self.machine.host.timers where setsTimers {
             self.store.addTimer(at: time, of: key)

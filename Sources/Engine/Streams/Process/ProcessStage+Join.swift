@@ -1,46 +1,52 @@
 internal import ConnectorKit
 internal import FluentSyntax
 
-/// How the records of two sources are joined, compiled; times in milliseconds.
+/// A compiled interval join of two sources.
+///
+/// Times are in milliseconds.
 struct JoinOperation: Sendable {
-    /// By how much a right record is later than a left one that it is joined with, at least and at most.
+    /// The lower bound on the right record's time minus the left record's time.
+    ///
+    /// `to` is the upper bound.
     let from: Int64
     let to: Int64
 
-    /// How long behind the watermark records still come.
+    /// The allowed lateness of records relative to the watermark.
     let lateness: Int64
 
-    /// Its arguments are the left and the right record; nil hands nothing on.
+    /// The function that combines a left and a right record.
+    ///
+    /// If it returns nil, nothing is emitted.
     let function: FunctionIndex
 
-    /// The clause.
+    /// The source location of the join clause.
     let range: SourceRange
 
     fileprivate func joins(left: Int64, right: Int64) -> Bool { (self.from...self.to).contains(right - left) }
 
-    /// The time of the last record that a record may be joined with.
+    /// Returns the latest event time that a matching record from the other side can have.
     fileprivate func lastMatch(of entry: JoinEntry) -> Int64 {
         let time = entry.isRight ? entry.time - self.from : entry.time + self.to
-        // No record has a time beyond it.
+        // No record has a time outside this range.
         return min(max(time, -SliceGrid.timeLimit), SliceGrid.timeLimit)
     }
 
-    /// Whether no record of a time is expected any more.
+    /// Returns whether no more records with this time are expected.
     fileprivate func isOver(_ time: Int64, at watermark: Int64) -> Bool {
         watermark != WatermarkTracker.none && time + self.lateness <= watermark
     }
 }
 
-/// A record of one side, as it comes from the map before, and as the state of a key holds it.
+/// A record from one side of a join, as received from the preceding map stage and as stored in keyed state.
 ///
-/// A state is a run of these: i64 event time, u32 length, the encoding. An encoding is that of a list of whether the
-/// record is of the right side, and the record.
+/// The state is a sequence of entries, each with an i64 event time, a u32 length and an encoded two-element list. The
+/// list contains a boolean that is true for the right side, and the record.
 private struct JoinEntry {
     let time: Int64
     let encoding: Bytes
     let isRight: Bool
 
-    /// The header of a list of two, and the mark of a boolean.
+    /// The size of the list header and the boolean's tag.
     private static let prefixBytes = 6
 
     init(_ encoding: Bytes, at time: Int64) throws(ValueDecodingError) {
@@ -64,10 +70,10 @@ private struct JoinEntry {
         try self.init(try reader.bytes(), at: time)
     }
 
-    /// The encoding of the record alone.
+    /// The encoded record without the prefix.
     var record: Bytes { self.encoding.slice(Self.prefixBytes, self.encoding.count) }
 
-    /// Of it in a state.
+    /// The size of the entry in the state.
     var byteCount: Int { self.encoding.count + 12 }
 
     func append(to buffer: inout ByteBuffer) {
@@ -76,7 +82,9 @@ private struct JoinEntry {
         buffer.append(self.encoding)
     }
 
-    /// The record, whose text points at the encoding.
+    /// Decodes the record.
+    ///
+    /// Its text points into the encoding.
     func value(in arena: inout Arena) throws(ValueDecodingError) -> Value {
         let pair = try ValueCodec.decode(self.encoding, in: &arena, text: .borrowed)
         guard pair.has(.list), pair.count == 2 else { throw .impossible(offset: 0) }
@@ -84,36 +92,37 @@ private struct JoinEntry {
     }
 }
 
-/// How far the join of one record has come.
+/// The progress of joining one record, which may take several steps.
 struct JoinProgress: ~Copyable {
-    /// Bytes of the state of its key that are still needed, with those of the record if it is kept too, and until when.
+    /// The size of the key's state that is still needed, including the current record if it is kept.
     fileprivate var neededBytes = 0
     fileprivate var neededUntil = WatermarkTracker.none
 
-    /// What becomes a part of the state.
+    /// A buffer for the bytes to be written to the state.
     fileprivate var buffer = ByteBuffer()
 
-    /// Where in the state of the key the next record to look at begins; nil: it wasn't begun.
+    /// The offset in the key's state of the next record to examine, or nil if no join is in progress.
     fileprivate var offset: Int?
 
-    /// Whether a record was begun and isn't joined with everything.
+    /// Whether a record has been only partially joined.
     var isOpen: Bool { self.offset != nil }
 
-    /// Pairs that may still be made in this step.
+    /// The number of pairs that may still be produced in this step.
     var pairsLeft = 0
 }
 
 extension ProcessStage where Store: ~Copyable {
-    /// Joins a record with what is kept of the other side, and keeps it as long as others may come that it is joined with.
+    /// Joins a record with the buffered records of the other side, and buffers it for as long as matches may still
+    /// arrive.
     ///
-    /// - Returns: False where more is left to do for it; the state of its key stays as it is until then.
+    /// - Returns: False if the record needs another step. The key's state is unchanged until the record is finished.
     mutating func join(
         _ record: Bytes,
         at time: Int64,
         of key: StateKey,
         _ operation: JoinOperation
     ) throws(EngineError) -> Bool {
-        // What it would be joined with may be forgotten.
+        // The records that it would match may already have expired.
         guard !operation.isOver(time, at: self.watermark) else {
             self.lateCount += 1
             return true
@@ -142,7 +151,7 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// Finds out how much the key needs behind this record, and until when.
+    /// Computes how much state the key needs after this record, and until when.
     private mutating func measure(
         _ entry: JoinEntry,
         state: Bytes?,
@@ -164,7 +173,7 @@ extension ProcessStage where Store: ~Copyable {
         self.joining.neededUntil = max(self.joining.neededUntil, lastMatch)
     }
 
-    /// Adds the record to the state of its key, if it is needed, and lets what isn't go when that is much.
+    /// Adds the record to the key's state if it is still needed, and compacts the state if much of it has expired.
     private mutating func keep(
         _ entry: JoinEntry,
         of key: StateKey,
@@ -196,7 +205,7 @@ extension ProcessStage where Store: ~Copyable {
         self.store.setState(of: key, to: self.joining.buffer.bytes, writtenAt: self.joining.neededUntil)
     }
 
-    /// The record is left out: its key would keep too much.
+    /// Rejects a record because it would make the key's state too large.
     private mutating func refuse(
         _ entry: JoinEntry,
         of key: StateKey,
@@ -211,9 +220,9 @@ extension ProcessStage where Store: ~Copyable {
         try self.reject(key, error, mark, at: entry.time, [entry.record])
     }
 
-    /// Hands on what the function makes of the record and those of the other side.
+    /// Emits the result of the join function for the record and each matching record of the other side.
     ///
-    /// - Returns: False where the step ends before all were looked at.
+    /// - Returns: False if the step ended before all records were examined.
     private mutating func makePairs(
         with entry: JoinEntry,
         of key: StateKey,
@@ -237,7 +246,7 @@ extension ProcessStage where Store: ~Copyable {
         return true
     }
 
-    /// Calls the function with a record that is joined with nothing, and nil for the other side.
+    /// Calls the join function for an unmatched record, passing nil for the other side.
     mutating func passUnmatched(
         _ record: Bytes,
         at time: Int64,

@@ -3,7 +3,7 @@ internal import JobPlan
 extension ProcessStage where Store: ~Copyable {
     /// Applies the ``NilKeyPolicy`` to a record.
     ///
-    /// - Returns: False if the record is still to be processed like any other.
+    /// - Returns: False if the record must still be processed normally.
     @inline(__always)
     mutating func takeNilKey(
         _ record: Bytes,
@@ -15,7 +15,7 @@ extension ProcessStage where Store: ~Copyable {
         switch (self.settings.nilKeys, self.operation) {
         case (.match, _): return false
         case (.report, _):
-            // A join takes a record again if it has more pairs than one step makes.
+            // A join processes the same record again if it has more matches than fit in one step.
             if self.isBetweenRecords { self.nilKeyCount += 1 }
             return false
         case (.drop, _): break
@@ -25,7 +25,7 @@ extension ProcessStage where Store: ~Copyable {
         return true
     }
 
-    /// Whether the key is nil, or a list with nil among its own elements.
+    /// Returns whether the key is nil or is a list with nil as a direct element.
     private mutating func hasNil(_ key: StateKey) -> Bool {
         self.keyEncoding.removeAll(capacityLimit: ProcessLimits.stateBytes)
         key.appendBytes(to: &self.keyEncoding)
@@ -33,7 +33,7 @@ extension ProcessStage where Store: ~Copyable {
         guard bytes.count > 0 else { return false }
         guard bytes[0] == ValueCodec.Mark.list else { return bytes[0] == ValueCodec.Mark.nil }
         var offset = 5
-        // The values that remain of the collections inside the list.
+        // The number of values that remain to be skipped in nested collections.
         var nestedCount = 0
         while offset < bytes.count {
             let mark = bytes[offset]

@@ -1,31 +1,31 @@
 internal import CoreTypes
 internal import WireFormat
 
-/// The binary form of a keyed stage's state: what a checkpoint keeps of it.
+/// The checkpoint format of a keyed stage's state.
 ///
-/// Numbers are little endian.
+/// Numbers are little-endian.
 ///
-/// | bytes      | what                                                                                            |
+/// | bytes      | field                                                                                           |
 /// | ---------- | ----------------------------------------------------------------------------------------------- |
 /// | u32, u32   | ``ProcessSnapshot/magic``, ``ProcessSnapshot/version``                                          |
 /// | u8         | ``ProcessSnapshot/Content``                                                                     |
-/// | i64        | of a stage: the watermark, and nothing behind it                                                |
-/// | each key   | u8 1; the two words of the key, u32 length and bytes of a long one; u8 1 where it has a state:   |
-/// |            | i64 when it was written, u32 length, value; u32 number of timers, i64 each                      |
-/// |            | or, of a key that is gone, u8 2 and the key                                                     |
-/// | u8 0       | behind the last key of a chunk                                                                  |
+/// | i64        | in a stage chunk only: the watermark, which ends the chunk                                      |
+/// | each key   | u8 1; the key's two words, then u32 length and bytes if it is long; u8 1 if it has a state:     |
+/// |            | i64 write time, u32 length, value; u32 number of timers, i64 each                               |
+/// |            | or, for a deleted key, u8 2 and the key                                                         |
+/// | u8 0       | after the last key of a chunk                                                                   |
 enum ProcessSnapshot {
-    /// `WKST`, little endian.
+    /// The bytes `WKST` as a little-endian integer.
     static let magic: UInt32 = 0x5453_4B57
     static let version: UInt32 = 2
     static let chunkBytes = 1 << 20
 
     enum Content: UInt8 {
-        /// What a stage is but for its keys.
+        /// The stage's own state, without any keys.
         case stage = 0
-        /// Keys.
+        /// A full snapshot of keys.
         case everything = 1
-        /// Keys that take the place of those of chunks before.
+        /// Changed keys, which replace their entries in earlier chunks.
         case changes = 2
     }
 
@@ -49,7 +49,7 @@ enum ProcessSnapshot {
     }
 }
 
-/// Encodes keys as a ``ProcessSnapshot``, in chunks each of which can be restored by itself.
+/// A writer that encodes keys as a ``ProcessSnapshot``, in chunks that can be restored independently.
 struct ProcessSnapshotWriter: ~Copyable {
     private let content: ProcessSnapshot.Content
     private let chunkBytes: Int
@@ -67,7 +67,7 @@ struct ProcessSnapshotWriter: ~Copyable {
         ProcessSnapshot.begin(self.content, &self.buffer)
     }
 
-    /// Adds a key with its state and the times of its timers in their order.
+    /// Adds a key with its state and its sorted timer times.
     mutating func append<Failure: Error>(
         _ key: StateKey,
         _ state: StoredState?,
@@ -87,7 +87,7 @@ struct ProcessSnapshotWriter: ~Copyable {
         try self.endIfLarge(write)
     }
 
-    /// Adds that a key is gone.
+    /// Records the deletion of a key.
     mutating func appendRemoval<Failure: Error>(
         of key: StateKey,
         _ write: ([UInt8]) throws(Failure) -> Void
@@ -110,24 +110,28 @@ struct ProcessSnapshotWriter: ~Copyable {
     }
 }
 
-/// Reads a chunk of a ``ProcessSnapshot``.
+/// A reader for one chunk of a ``ProcessSnapshot``.
 struct ProcessSnapshotReader {
-    /// A key with its state and the times of its timers, where their bytes lie in the chunk; one that is gone has neither.
+    /// A key with its state and timer times, pointing into the chunk.
+    ///
+    /// A deleted key has neither state nor timers.
     struct Entry {
         let key: StateKey
         let state: StoredState?
         let times: [Int64]
     }
 
-    /// Of a stage.
+    /// The watermark, if this is a stage chunk.
     private(set) var watermark: Int64?
 
-    /// Whether its keys take the place of those that came before.
+    /// Whether the chunk's keys replace their entries in earlier chunks.
     let replaces: Bool
     private let isOfStage: Bool
     private var reader: StateReader
 
-    /// - Throws: The bytes aren't a chunk of the state of keys.
+    /// Reads the header of a chunk.
+    ///
+    /// Throws if the bytes are not a chunk of keyed state.
     init(_ chunk: Bytes) throws {
         self.reader = StateReader(chunk)
         let magic = try self.reader.number(UInt32.self)
@@ -148,7 +152,7 @@ struct ProcessSnapshotReader {
         self.watermark = watermark
     }
 
-    /// The next key; nil at the end of the chunk.
+    /// Returns the next key, or nil at the end of the chunk.
     mutating func next() throws(ValueDecodingError) -> Entry? {
         if self.isOfStage {
             try self.reader.end()
@@ -190,9 +194,9 @@ struct ProcessSnapshotReader {
 }
 
 extension ProcessStage where Store: ~Copyable {
-    /// Hands the state over as it is; what comes from now on doesn't change it.
+    /// Takes a snapshot of the state that later changes do not affect.
     ///
-    /// - Important: No other checkpoint is handed over before this one is settled.
+    /// - Important: The next snapshot must not be taken until this checkpoint is settled.
     package mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
         let stage = StatePiece(
             name: "stage",
@@ -208,17 +212,17 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// The checkpoint that was handed over is complete, or was given up: nobody reads what was handed over any more.
+    /// Releases the snapshot of a checkpoint that has completed or been aborted.
     package mutating func settle(_ checkpoint: Int64, isStored: Bool) {
         self.pieces.settle(checkpoint, isStored: isStored)
     }
 
-    /// About so many keys of this subtask's are about to be restored.
+    /// Prepares the store for the approximate number of keys that this subtask will restore.
     package mutating func expect(keyCount: Int) { self.store.expect(keyCount: keyCount) }
 
-    /// Takes what belongs to this subtask of a snapshot that any subtask wrote, at any parallelism.
+    /// Restores this subtask's keys from a snapshot that any subtask wrote, at any parallelism.
     ///
-    /// - Throws: The bytes aren't a snapshot of a keyed stage, or the disk takes no more.
+    /// - Throws: An error if the bytes are not a snapshot of a keyed stage or the disk is full.
     package mutating func restore(_ snapshot: [UInt8]) throws(EngineError) {
         try StateReader.read(snapshot, of: "keys") { bytes in
             do {
@@ -229,7 +233,8 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// A piece was restored as a whole, by this subtask alone, and those before it: later checkpoints may name it.
+    /// Records that this subtask alone restored a piece and all earlier ones in full, so later checkpoints may reuse
+    /// it.
     package mutating func noteStored(_ id: PieceID, name: String, keyCount: Int) throws(EngineError) {
         guard name == KeyedPieces.name else { return }
         do {
@@ -246,7 +251,7 @@ extension ProcessStage where Store: ~Copyable {
         entries.reserveCapacity(Self.keysAhead)
         var isAtEnd = false
         while !isAtEnd {
-            // Keys lie anywhere in memory: the processor fetches some while it works on others.
+            // Keys are scattered in memory, so a batch of them is prefetched to hide cache misses.
             while entries.count < Self.keysAhead {
                 guard let entry = try reader.next() else {
                     isAtEnd = true
@@ -262,7 +267,7 @@ extension ProcessStage where Store: ~Copyable {
         }
     }
 
-    /// Keys that are looked at before the first of them is restored.
+    /// The number of keys that are prefetched before the first one is restored.
     private static var keysAhead: Int { 16 }
 
     private mutating func restore(_ entry: ProcessSnapshotReader.Entry, replacing: Bool) throws(SpillError) {

@@ -3,7 +3,7 @@ internal import FluentSyntax
 internal import JobPlan
 package import WireFormat
 
-/// What a stage does with a record, compiled.
+/// The compiled operation that a stage applies to each record.
 enum ProcessOperation: Sendable {
     case pass
     case deduplicate(within: Int64, kept: Int64)
@@ -11,24 +11,24 @@ enum ProcessOperation: Sendable {
     case join(JoinOperation)
 }
 
-/// How a keyed stage treats keys, metadata and time, whatever its operation.
+/// The settings of a keyed stage for keys, metadata and time, which are independent of its operation.
 struct ProcessSettings: Sendable {
-    /// Whether the records that it emits are given their key.
+    /// Whether emitted records carry their key.
     let keepsKeys: Bool
 
-    /// Whether they are given the ``MessageMetadata`` of the record that caused them.
+    /// Whether emitted records carry the ``MessageMetadata`` of the record that caused them.
     let carriesMetadata: Bool
     let nilKeys: NilKeyPolicy
 
-    /// The milliseconds by which records may be out of order.
+    /// The number of milliseconds by which records may be out of order.
     let disorder: Int64
 }
 
-/// One subtask of a keyed stage: takes records as they come, fires timers as event time passes them, and hands records on.
+/// One subtask of a keyed stage, which processes records in arrival order and fires timers as event time advances.
 ///
-/// ## Order of calls
-/// `receive` and `advance` in any order; after each of them `step` until it answers false, before the next. What is in
-/// ``emitted`` and ``alerts`` is taken between steps.
+/// ## Call sequence
+/// Call `receive` and `advance` in any order. After each of them, call `step` until it returns false. Drain
+/// ``emitted`` and ``alerts`` between steps.
 package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     let operation: ProcessOperation
     private let policy: RecordPolicy
@@ -40,46 +40,50 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
     let subtask: Int
     private(set) var watermark = WatermarkTracker.none
 
-    /// The rows that are being taken, and where the next one begins.
+    /// The batch that is being processed.
+    ///
+    /// `offset` is the start of its next row.
     private var batch: RecordBatch?
     private var offset = 0
     var keyEncoding = ByteBuffer()
     private var times = ByteBuffer()
 
-    /// For the key of what is left out.
+    /// The arena for decoding the key of a rejected record.
     private var keyArena = Arena(limitBytes: 2 << 20)
     private var examples = RejectedExamples()
 
-    /// Lines for the dead-letter sink, to be taken; nil where there is none.
+    /// The pending lines for the dead-letter sink, or nil if there is no such sink.
     package let deadLetters: OutputBlock?
 
-    /// Of the record that ``offset`` points at.
+    /// The join progress of the record at ``offset``.
     var joining = JoinProgress()
 
-    /// Records that a join left out, since what they would be joined with may be forgotten.
+    /// The number of records that a join dropped as late, because their matches may already have expired.
     package internal(set) var lateCount = 0
 
-    /// Records that weren't handed on because one of their key was.
+    /// The number of records that were dropped as duplicates.
     package private(set) var duplicateCount = 0
     package private(set) var rejectedCount = 0
 
-    /// Timers that fired.
+    /// The number of timers that have fired.
     package internal(set) var firingCount = 0
 
-    /// Records that were taken, and those of them whose key is nil if ``NilKeyPolicy/report`` applies.
+    /// The number of records processed.
+    ///
+    /// `nilKeyCount` counts those with a nil key under ``NilKeyPolicy/report``.
     package private(set) var takenCount = 0
     package internal(set) var nilKeyCount = 0
 
     /// The named timers of the key of the current call.
     var named = NamedTimers()
 
-    /// The timers that have fired before the record at ``offset``.
+    /// The number of overdue timers that have fired before the record at ``offset``.
     var overdueCount = 0
 
-    /// Rows and timers that one step takes at most, so that nothing else is kept waiting.
+    /// The maximum number of rows or timers in one step, so that other work is not delayed.
     static var callsPerStep: Int { 256 }
 
-    /// Bytes of emitted records after which a step ends.
+    /// The size of the emitted records, in bytes, at which a step ends.
     static var emittedBytesPerStep: Int { 1 << 20 }
 
     init(
@@ -102,51 +106,55 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         self.subtask = subtask
     }
 
-    /// What it hands on, to be taken.
+    /// The pending output records.
     package var emitted: EmittedRecords { self.machine.host.emitted }
 
-    /// What its functions alerted, to be taken.
+    /// The pending alerts that the stage's functions have raised.
     package var alerts: OutputBlock { self.machine.host.alerts }
 
     package var rejectedExamples: [RejectedRecord] { self.examples.records }
     package var stateBytes: Int { self.store.bytes }
     package var spilledBytes: Int64 { self.store.diskBytes }
 
-    /// What was written to disk because memory was full.
+    /// Statistics on the state that was spilled to disk because memory was full.
     package var spills: StateSpills { self.store.spills }
     package var keyCount: Int { self.store.keyCount }
 
-    /// How far event time has come.
     package var currentWatermark: Int64 { self.watermark }
 
     // MARK: Input
 
-    /// Takes records, which the steps that follow work on.
+    /// Accepts a batch of records for the following steps to process.
     package mutating func receive(_ batch: RecordBatch) {
         self.batch = batch
         self.offset = 0
     }
 
-    /// Whether what follows the record that was taken last can be kept apart: it may be in the middle of a join's pairs.
+    /// Whether the remaining input can be checkpointed separately, which is not the case in the middle of joining a
+    /// record.
     package var isBetweenRecords: Bool { !self.joining.isOpen }
 
-    /// The records that were received and not taken yet, as those of a channel; nil where there are none.
+    /// Returns the received but unprocessed records as a channel state chunk, or nil if there are none.
     package func waitingRecords(asOfChannel channel: Int) -> [UInt8]? {
         guard let batch = self.batch, self.offset < batch.count else { return nil }
         return ChannelSnapshot.chunk(ofRecords: batch, from: self.offset, channel: channel)
     }
 
-    /// Event time has come to a watermark: timers up to it are fired by the steps that follow.
+    /// Advances the watermark.
+    ///
+    /// The following steps fire the timers that are due.
     package mutating func advance(to watermark: Int64) { self.watermark = max(self.watermark, watermark) }
 
-    /// Goes on from a checkpoint at this watermark, or at the least of several.
+    /// Restores the watermark from a checkpoint.
+    ///
+    /// If this is called several times, the minimum is used.
     mutating func restore(watermark: Int64) {
         self.watermark = self.watermark == WatermarkTracker.none ? watermark : min(self.watermark, watermark)
     }
 
-    /// Works for a while.
+    /// Performs a bounded amount of work.
     ///
-    /// - Returns: False where nothing is left to do.
+    /// - Returns: False if there is nothing left to do.
     package mutating func step() throws(EngineError) -> Bool {
         if let batch = self.batch {
             try self.takeRows(of: batch)
@@ -195,7 +203,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         }
     }
 
-    /// - Returns: False where it goes on with the record in the next step.
+    /// Processes a record, and returns false if it must be continued in the next step.
     private mutating func take(
         _ record: Bytes,
         _ metadata: Bytes?,
@@ -232,7 +240,9 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 
     // MARK: Duplicates
 
-    /// Whether no record of the key near this time was let through; the times of those that were are the key's state.
+    /// Returns whether no record with this key has passed within `within` of this time.
+    ///
+    /// The key's state holds the times of the records that have passed.
     private mutating func isFirst(_ key: StateKey, at time: Int64, within: Int64, kept: Int64) -> Bool {
         self.times.removeAll()
         var latest = time
@@ -245,14 +255,14 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 latest = max(latest, passed)
             }
         }
-        // One that comes so late can't be told from those that are forgotten.
+        // For a record this late, the state needed to detect duplicates has already expired.
         guard !self.isPassed(time + kept) else { return true }
         self.times.append(littleEndian: time)
         self.store.setState(of: key, to: self.times.bytes, writtenAt: latest)
         return true
     }
 
-    /// Whether no record before this time is expected any more.
+    /// Returns whether no more records before this time are expected.
     private func isPassed(_ time: Int64) -> Bool {
         self.watermark != WatermarkTracker.none && time - 1 <= self.watermark
     }
@@ -294,7 +304,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
         return true
     }
 
-    /// States that no record and no timer may see any more.
+    /// Drops some expired state, which no record or timer can access any longer.
     private mutating func dropSome() throws(EngineError) -> Bool {
         guard self.watermark != WatermarkTracker.end else { return false }
         let time: Int64
@@ -308,7 +318,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
 }
 
 extension TimedRow {
-    /// The value of a row that carries one: the states of a layout of values.
+    /// The single value of a row whose layout collects values.
     var onlyValue: Bytes {
         get throws(ValueDecodingError) {
             var reader = StateReader(self.states)

@@ -1,25 +1,27 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// Windows one after the other that follow the clocks of a zone: days of 23 and 25 hours, and months.
+/// A grid of consecutive windows aligned to local time in a time zone, such as months or days of 23 to 25 hours.
 ///
-/// A window begins when the clock first shows a multiple of its size, or is set to behind one. Those of an hour or less
-/// never last longer than they say: an hour that the clock shows twice is two.
+/// A window starts when local time first reaches, or jumps past, a multiple of the window size. Windows of an hour or
+/// less never exceed their nominal length, so a repeated hour forms two windows.
 struct ClockGrid: Hashable, Sendable {
     private let length: ClockWindow.Length
     private let offset: Int64
     private let zone: TimeZoneRules
 
-    /// How many of these a sliding window has.
+    /// The number of consecutive grid windows in one sliding window.
     private let count: Int64
 
-    /// Other rules of the same zone are no other windows: they only begin and end elsewhere from now on.
+    /// The description that is used to check state compatibility.
+    ///
+    /// It omits the zone's rules, because updated rules only move future window boundaries.
     var shape: String {
         let count = self.count == 1 ? "" : " in \(self.count)"
         return "window \(self.length) from \(self.offset) by the clock of \(self.zone.name)\(count)"
     }
 
-    /// What clocks are mostly set forward and back by.
+    /// One hour, the usual daylight saving shift.
     private static let shortLimit: Int64 = 3_600_000
 
     init(_ window: ClockWindow, in zone: TimeZoneRules) {
@@ -29,21 +31,21 @@ struct ClockGrid: Hashable, Sendable {
         self.count = window.count
     }
 
-    /// The end of the last sliding window that holds a time.
+    /// Returns the end of the last sliding window that contains a time.
     func lastEnd(holding time: Int64) -> Int64 {
         var end = self.window(holding: time).upperBound
         for _ in 1..<self.count { end = self.window(holding: end).upperBound }
         return end
     }
 
-    /// Where the sliding window begins that ends then.
+    /// Returns the start of the sliding window that has the given end.
     func start(ofWindowEnding end: Int64) -> Int64 {
         var start = self.window(holding: end - 1).lowerBound
         for _ in 1..<self.count { start = self.window(holding: start - 1).lowerBound }
         return start
     }
 
-    /// The window that a time lies in, as milliseconds since 1970; the end isn't in it.
+    /// Returns the window that contains a time, as a half-open range of milliseconds since 1970.
     func window(holding time: Int64) -> Range<Int64> {
         let period = self.zone.period(at: TimeZoneRules.second(of: time))
         let local = time + Int64(period.type.offset) * 1_000
@@ -58,24 +60,24 @@ struct ClockGrid: Hashable, Sendable {
         var number = self.number(of: local)
         var start = self.moment(self.beginning(of: number))
         var end = self.moment(self.beginning(of: number + 1))
-        // Where the clock was set back over the beginning of a window, that one goes on.
+        // If the clock was set back across the start of a window, that window continues.
         while end <= time {
             number += 1
             (start, end) = (end, self.moment(self.beginning(of: number + 1)))
         }
-        // Rules that contradict themselves shall not trap.
+        // Inconsistent time zone rules must not cause a trap.
         return min(start, time)..<end
     }
 
-    /// Whether windows of a size begin elsewhere after a change of the clock.
+    /// Returns whether a clock change shifts the boundaries of windows of this size.
     private func isCut(at second: Int64, _ size: Int64) -> Bool {
         let change = self.zone.period(at: second).type.offset - self.zone.period(at: second - 1).type.offset
         return Int64(change) * 1_000 % size != 0
     }
 
-    // MARK: The clock
+    // MARK: Local time
 
-    /// Which window the clock shows.
+    /// Returns the index of the window that contains a local time.
     private func number(of local: Int64) -> Int64 {
         let shifted = local - self.offset
         switch self.length {
@@ -86,7 +88,7 @@ struct ClockGrid: Hashable, Sendable {
         }
     }
 
-    /// What the clock shows when a window begins.
+    /// Returns the local time at which a window starts.
     private func beginning(of number: Int64) -> Int64 {
         switch self.length {
         case .span(let size): return number * size + self.offset
@@ -95,9 +97,9 @@ struct ClockGrid: Hashable, Sendable {
         }
     }
 
-    /// When the clock first shows a time, or a later one.
+    /// Returns the first instant at which local time is at or after `local`.
     private func moment(_ local: Int64) -> Int64 {
-        // No clock is further from UTC than 26 hours, nor changed often within two days.
+        // No zone is more than 26 hours from UTC or has many transitions within two days.
         var period = self.zone.period(at: TimeZoneRules.second(of: local) - 93_600)
         for _ in 0..<8 {
             let moment = max(local - Int64(period.type.offset) * 1_000, period.start * 1_000)
@@ -109,7 +111,9 @@ struct ClockGrid: Hashable, Sendable {
 }
 
 extension ClockWindow {
-    /// - Throws: Nobody knows its zone.
+    /// Returns the slice grid of this window.
+    ///
+    /// Throws if its time zone is unknown.
     func grid(_ zones: TimeZones, at range: SourceRange) throws(CompilationError) -> SliceGrid {
         guard let rules = zones.rules(named: self.zone) else {
             let message = "there is no time zone \"\(self.zone)\" here"
@@ -125,9 +129,9 @@ extension ClockWindow {
 }
 
 extension CalendarTime {
-    /// The month that a day lies in, counted from January 1970.
+    /// Returns the month that contains a day, counted from January 1970.
     fileprivate static func month(of day: Int64) -> Int64 {
-        // Twelve months later are 365 days later, or 366: the estimate is one too far at most.
+        // The estimate uses the average length of a month, and the loops correct its small error.
         var month = (day * 4_800 / 146_097) - 1
         while self.firstDay(ofMonth: month + 1) <= day { month += 1 }
         while self.firstDay(ofMonth: month) > day { month -= 1 }

@@ -1,17 +1,17 @@
-/// The slices of windows, and the sum of what they take: kept by looking at those that change, not at all of them.
+/// The slices of a window operator and their total size, which is updated incrementally from the slices that change.
 struct CountedSlices {
     typealias Index = OrderedSlices<LayeredSlice>.Index
 
     private(set) var all = OrderedSlices<LayeredSlice>()
 
-    /// Of the slices that haven't changed since theirs were added.
+    /// The sum of the metrics of the slices that are not marked as changed.
     private var unchanged = SliceFigures()
 
-    /// Where the others begin.
+    /// The start times of the changed slices.
     private var changedStarts: [Int64] = []
     private static let changedLimit = 64
 
-    /// Tables of fewer bytes stay in memory.
+    /// The minimum size in bytes of a table that may be spilled.
     private let leastSpilled: Int
 
     init(leastSpilled: Int) {
@@ -23,7 +23,10 @@ struct CountedSlices {
     func position(of start: Int64) -> Index { self.all.position(of: start) }
     func position(at start: Int64) -> Index? { self.all.position(at: start) }
 
-    /// Whoever changes what a slice refers to, such as a table, gets that through a change of the slice.
+    /// Accesses a slice.
+    ///
+    /// Objects that a slice references, such as tables, must be modified through this subscript so that the change is
+    /// tracked.
     subscript(position: Index) -> LayeredSlice {
         get { self.all[position] }
         _modify {
@@ -32,7 +35,7 @@ struct CountedSlices {
         }
     }
 
-    /// Where the slices lie that begin in a span of time.
+    /// Returns the positions of the slices that start in a time range.
     func positions(from start: Int64, to end: Int64) -> [Index] {
         var positions: [Index] = []
         var position = self.position(of: start)
@@ -43,7 +46,7 @@ struct CountedSlices {
         return positions
     }
 
-    /// What all of them take.
+    /// The total metrics of all slices.
     var figures: SliceFigures {
         var sum = self.unchanged
         for start in self.changedStarts {
@@ -54,7 +57,7 @@ struct CountedSlices {
 
     func figures(of position: Index) -> SliceFigures { self.all[position].figures(spillingFrom: self.leastSpilled) }
 
-    /// Where those lie that have anything to be spilled, and how many bytes, the largest first.
+    /// The positions and spillable sizes of the slices that have data to spill, largest first.
     var largestToSpill: [(position: Index, bytes: Int)] {
         var found: [(position: Index, bytes: Int)] = []
         var position = self.all.startIndex
@@ -83,14 +86,14 @@ struct CountedSlices {
         self.changedStarts.removeAll(keepingCapacity: true)
     }
 
-    /// Adds a slice where ``position(of:)`` says that it belongs.
+    /// Inserts a slice at the position that ``position(of:)`` returned for it.
     mutating func insert(_ slice: LayeredSlice, at position: Index) {
         let position = self.all.insert(slice, at: position)
         self.unchanged += self.figures(of: position)
         self.noteChange(of: position)
     }
 
-    /// Takes the oldest away.
+    /// Removes and returns the oldest slice.
     mutating func removeFirst() -> LayeredSlice {
         let slice = self.all.removeFirst()
         if slice.isChanged {
@@ -101,7 +104,7 @@ struct CountedSlices {
         return slice
     }
 
-    /// Changes each of them, in their order.
+    /// Applies a mutation to each slice, in order.
     mutating func changeAll<Failure: Error>(_ body: (inout LayeredSlice) throws(Failure) -> Void) throws(Failure) {
         var unchanged = SliceFigures()
         let least = self.leastSpilled

@@ -1,12 +1,12 @@
 internal import CKernels
 
-/// Which values a number of keys has got, for exact distinct counts: pairs of a key's number and a value.
+/// A hash set of (key number, value) pairs for exact distinct counts.
 ///
-/// An entry is `[a, b, key number, address, next]`: the two words of the value, the address of its bytes where it is long,
-/// and the entry before it of the same key plus one. Entries are found through a table of their numbers, at most half full.
-/// Memory: 40 bytes an entry, 8 to 16 for the table, the bytes of long values.
+/// An entry is `[a, b, key number, address, next]`: the two words of the value, the address of its bytes if it is long,
+/// and the index plus one of the key's previous entry. Entries are found through a hash table of indices that is at
+/// most half full. Each entry takes 40 bytes, plus 8 to 16 in the table, plus the bytes of a long value.
 ///
-/// A set that keeps repeats has no table, and takes every value without looking: whoever gets its values next tells them apart.
+/// A set that keeps duplicates has no hash table and accepts every value. Its consumer must then deduplicate them.
 @safe
 struct DistinctValues: ~Copyable {
     private static let entryWords = 5
@@ -14,23 +14,27 @@ struct DistinctValues: ~Copyable {
     private var capacity: Int
     private(set) var count = 0
 
-    /// Values that were there already.
+    /// The number of inserted values that were already present.
     private(set) var repeatCount = 0
     let keepsRepeats: Bool
-    /// Numbers of entries plus one; 0 is free.
+    /// The hash table, in which each slot holds an entry index plus one, or 0 if it is empty.
     private var table: UnsafeMutablePointer<UInt32>
     private var mask: UInt64
     private var store = ByteStore(firstChunkBytes: 256)
 
-    /// Sets are many and often small.
+    /// The initial table size, which is small because there are many sets and most are small.
     private static let tableCountInitial = 8
 
-    /// Entries made for an expectation: beyond it a set grows as values come.
+    /// The maximum number of entries that are preallocated.
+    ///
+    /// Beyond it, a set grows on demand.
     private static let expectedLimit = 1 << 20
 
+    /// Creates an empty set.
+    ///
     /// - Parameters:
-    ///   - count: How many values are expected, so that the set needn't grow towards them.
-    ///   - keepsRepeats: Whether values are taken that are there already.
+    ///   - count: The expected number of values, for which space is preallocated.
+    ///   - keepsRepeats: Whether duplicate values are accepted.
     init(expecting count: Int, keepsRepeats: Bool) {
         var tableCount = Self.tableCountInitial
         while tableCount / 2 < min(count, Self.expectedLimit) { tableCount *= 2 }
@@ -54,7 +58,7 @@ struct DistinctValues: ~Copyable {
         KeyWords.mix(value.hash, key ^ 0x9E37_79B9_7F4A_7C15)
     }
 
-    /// Whether entries lie near enough that fetching ahead costs more than it saves.
+    /// Whether the set is small enough to stay in the CPU cache, so that prefetching costs more than it saves.
     var isCached: Bool { self.capacity < 1 << 14 }
 
     @inline(__always)
@@ -62,7 +66,9 @@ struct DistinctValues: ~Copyable {
         unsafe weir_prefetch(self.table + Int(truncatingIfNeeded: Self.hash(value, key) & self.mask))
     }
 
-    /// Fetches the newest value of a key, 0 for none, and when that is there, its bytes.
+    /// Prefetches a key's newest entry, unless `newest` is 0.
+    ///
+    /// `prefetchBytes` then prefetches that entry's bytes.
     @inline(__always)
     func prefetchEntry(_ newest: UInt64) {
         if newest > 0 { unsafe weir_prefetch(self.entries + (Int(newest) - 1) * Self.entryWords) }
@@ -86,14 +92,14 @@ struct DistinctValues: ~Copyable {
         }
     }
 
-    /// Adds a value to those of a key.
+    /// Adds a value to a key's values.
     ///
     /// - Parameters:
-    ///   - value: The words of the value's key encoding, or of its text.
-    ///   - bytes: That encoding or text, looked at where it is long.
-    ///   - key: The number of the key, from 1.
-    ///   - newest: The key's newest entry plus one, 0 for none; becomes this one where it is added.
-    /// - Returns: Whether it is new, or is taken for new.
+    ///   - value: The words of the value's key encoding or text.
+    ///   - bytes: That encoding or text, which is read only if it is long.
+    ///   - key: The number of the key, starting at 1.
+    ///   - newest: The index plus one of the key's newest entry, or 0. It is updated if the value is added.
+    /// - Returns: Whether the value was added, which is always true if the set keeps duplicates.
     mutating func insert(_ value: KeyWords, _ bytes: Bytes, key: UInt64, newest: inout UInt64) -> Bool {
         if self.count == self.capacity { self.grow() }
         if !self.keepsRepeats {
@@ -161,7 +167,9 @@ struct DistinctValues: ~Copyable {
         }
     }
 
-    /// Calls `body` with each value of a key, newest first, and with the bytes of a long one, which stay where they are.
+    /// Calls `body` with each value of a key, newest first.
+    ///
+    /// Bytes are passed only for long values and remain valid.
     @inline(__always)
     func forEachStored(from newest: UInt64, _ body: (KeyWords, Bytes) -> Void) {
         var position = newest
@@ -197,10 +205,10 @@ struct DistinctValues: ~Copyable {
     }
 }
 
-/// ``DistinctValues`` that are known to several.
+/// A shared reference to ``DistinctValues``.
 @safe
 final class DistinctSet {
-    // Behind a pointer, since each access to a field of a class is checked, which costs as much as a value does.
+    // A pointer avoids the exclusivity check on class properties, which costs as much as inserting a value.
     private let values: UnsafeMutablePointer<DistinctValues>
     let keepsRepeats: Bool
 

@@ -1,17 +1,17 @@
 internal import WireFormat
 
-/// What the keys of a slice have got, in layers, the oldest first: the states of a key are those of all layers merged.
+/// The keyed aggregate states of one slice, stored in layers from oldest to newest.
 ///
-/// A slice that no checkpoint was taken of has one layer. A checkpoint freezes the layers that it hands over; what comes then
-/// goes into a new one, which therefore is exactly what the next checkpoint has to write. When a checkpoint is complete, the
-/// layers that it holds are merged into one, some keys at a time.
+/// A key's state is the merge of its states in all layers. A slice has one layer until it is checkpointed. A checkpoint
+/// freezes the existing layers, and later data goes into a new layer, which is exactly what the next checkpoint must
+/// write. When a checkpoint completes, its layers are merged into one incrementally.
 ///
-/// Layers that must leave memory are written to disk as they are: see ``SpilledTable``.
+/// Layers that must leave memory are written to disk unchanged; see ``SpilledTable``.
 ///
-/// Tables whose values hardly ever repeat, so that nobody has looked for repeats, stay layers of their own where a rolling
-/// window takes them: that tells repeats apart anyway.
+/// Tables that skipped deduplication because their values rarely repeat remain separate layers if a rolling window
+/// consumes them, since the window deduplicates anyway.
 ///
-/// A slice begins without layers, with its first rows as they came: see ``PackedRows``.
+/// A new slice has no layers and stores its first rows as they arrived; see ``PackedRows``.
 struct LayeredSlice: BeginsAtTime {
     struct Layer {
         enum Content {
@@ -21,28 +21,30 @@ struct LayeredSlice: BeginsAtTime {
 
         fileprivate(set) var content: Content
 
-        /// What complete checkpoints hold: together exactly this layer; none: nothing of it.
+        /// The pieces in completed checkpoints that together make up this layer, or none if it has not been stored.
         fileprivate(set) var pieces: [StoredPiece] = []
 
-        /// The piece as which it is being written.
+        /// The ID of the piece under which the layer is currently being written.
         fileprivate(set) var writing: PieceID?
 
-        /// Whether its pieces are still being read into its table, so that nobody else may look at that.
+        /// Whether the layer's pieces are still being read into its table, which must not be accessed meanwhile.
         fileprivate(set) var isRestoring = false
 
         fileprivate init(_ box: SliceBox) {
             self.content = .table(box)
         }
 
-        /// Nil where it is on disk.
+        /// The layer's table, or nil if it has been spilled to disk.
         var box: SliceBox? {
             if case .table(let box) = self.content { box } else { nil }
         }
 
-        /// Bytes in memory.
+        /// The layer's memory use in bytes.
         var bytes: Int { self.box?.table.bytes ?? 0 }
 
-        /// While it is being restored: of its largest piece, as others often hold more of the same keys.
+        /// The number of keys.
+        ///
+        /// During a restore, it is that of the largest piece, since pieces often share keys.
         var keyCount: Int {
             switch self.content {
             case .table where self.isRestoring: self.pieces.reduce(0) { max($0, $1.keyCount) }
@@ -51,14 +53,14 @@ struct LayeredSlice: BeginsAtTime {
             }
         }
 
-        /// Whether it is a table that has no value twice, so that others can be merged into it.
+        /// Whether the layer is an in-memory table without duplicate values, into which others can be merged.
         fileprivate var isComplete: Bool { self.box?.table.isComplete ?? false }
 
-        /// Whether more may go into it.
+        /// Whether the layer accepts more data.
         fileprivate var isOpen: Bool { self.pieces.isEmpty && self.writing == nil && self.isComplete }
     }
 
-    /// A piece that a complete checkpoint holds, and how many keys are in it.
+    /// A piece in a completed checkpoint, with its number of keys.
     struct StoredPiece {
         let id: PieceID
         let keyCount: Int
@@ -67,19 +69,21 @@ struct LayeredSlice: BeginsAtTime {
     let start: Int64
     private(set) var layers: [Layer]
 
-    /// What it has got where it has no layers.
+    /// The slice's rows while it has no layers.
     private(set) var packed = PackedRows()
 
-    /// Whether its figures may be others than when they were last added up: see ``SliceFigures``.
+    /// Whether the slice's ``SliceFigures`` may have changed since they were last added to the total.
     var isChanged = false
 
-    /// The layer that is being merged into the one before it: the states of keys that were moved are nothing in it.
+    /// The layer that is being merged into its predecessor.
+    ///
+    /// The states of keys that have moved are zeroed in it.
     private var moving: (source: Int, cursor: TableCursor)?
 
-    /// Layers beyond which tables are merged, whatever is in them.
+    /// The number of layers above which new tables are always merged.
     private static let layerLimit = 16
 
-    /// Pieces that a layer consists of at most before it is written anew.
+    /// The maximum number of pieces in a layer before it is rewritten in full.
     private static let chainLimit = 16
 
     init(start: Int64, _ box: SliceBox) {
@@ -87,7 +91,7 @@ struct LayeredSlice: BeginsAtTime {
         self.layers = [Layer(box)]
     }
 
-    /// Begins a slice with the first rows that it gets.
+    /// Creates a slice from its first rows.
     init(start: Int64, packing rows: PackedRows) {
         self.start = start
         self.layers = []
@@ -96,12 +100,12 @@ struct LayeredSlice: BeginsAtTime {
 
     var isPacked: Bool { self.layers.isEmpty }
 
-    /// Takes rows as they are, where it has few.
+    /// Appends the rows without building a table, or returns false if the slice is too large for that.
     mutating func pack(_ batch: RecordBatch) -> Bool { self.isPacked && self.packed.append(batch) }
 
     mutating func pack(_ table: borrowing SliceTable) -> Bool { self.isPacked && self.packed.append(table) }
 
-    /// Puts its first rows into a table, where they aren't in one.
+    /// Moves the packed rows into a table, if the slice does not have one yet.
     mutating func unpack(_ make: () -> SliceBox, arena: inout Arena) throws(ValueDecodingError) {
         guard self.isPacked else { return }
         let box = make()
@@ -110,22 +114,23 @@ struct LayeredSlice: BeginsAtTime {
         self.layers = [Layer(box)]
     }
 
-    /// Begins a slice whose oldest layer is about to be read from a complete checkpoint, which holds it as these pieces.
+    /// Creates a slice whose oldest layer is about to be restored from these pieces of a completed checkpoint.
     init(start: Int64, restoring pieces: [StoredPiece], into box: SliceBox) {
         self.init(start: start, box)
         self.layers[0].pieces = pieces
         self.layers[0].isRestoring = true
     }
 
-    /// The table that what is restored goes to; nil when everything is there.
+    /// The table that receives restored data, or nil if the restore is complete.
     var restoringBox: SliceBox? { self.layers.first(where: \.isRestoring)?.box }
 
-    /// The same, which is about to change.
+    /// Returns `restoringBox` for modification.
     mutating func openRestoring() -> SliceBox? { self.restoringBox }
 
-    /// All of a piece was read, if it is one of this slice.
+    /// Records that a piece has been read in full, if it belongs to this slice.
     ///
-    /// With `box` what is there becomes a layer like others, and what is still to come one behind it.
+    /// If `box` is given, the data restored so far becomes an ordinary layer, and the remaining pieces go into a new
+    /// layer after it.
     mutating func endRestoring(_ piece: PieceID, continuingIn box: SliceBox?) {
         guard let index = self.layers.firstIndex(where: \.isRestoring),
             let place = self.layers[index].pieces.firstIndex(where: { $0.id == piece })
@@ -141,7 +146,9 @@ struct LayeredSlice: BeginsAtTime {
         self.layers.insert(next, at: index + 1)
     }
 
-    /// All pieces were read, of all slices; those that aren't kept are written anew with the next checkpoint.
+    /// Ends the restore after all pieces of all slices have been read.
+    ///
+    /// If the pieces are not kept, the next checkpoint rewrites their data.
     mutating func endRestoring(keepingPieces keepsPieces: Bool) {
         for index in self.layers.indices {
             self.layers[index].isRestoring = false
@@ -149,7 +156,9 @@ struct LayeredSlice: BeginsAtTime {
         }
     }
 
-    /// What it takes; tables of fewer bytes than `least` don't go to disk, where each takes memory as well.
+    /// Returns the slice's size metrics.
+    ///
+    /// Tables smaller than `least` are not spilled, as a spilled table uses memory too.
     func figures(spillingFrom least: Int) -> SliceFigures {
         var figures = SliceFigures()
         figures.bytes = Self.ownBytes + self.packed.bytes
@@ -158,7 +167,7 @@ struct LayeredSlice: BeginsAtTime {
             let bytes = layer.bytes
             figures.bytes += bytes
             figures.keyCount += layer.keyCount
-            // No checkpoint is written from them, or read into them.
+            // A layer cannot be spilled while a checkpoint is being written from it or restored into it.
             if layer.writing == nil, !layer.isRestoring, bytes >= least { figures.bytesToSpill += bytes }
             if case .spilled(let table) = layer.content { figures.storedBytes += table.storedBytes }
         }
@@ -166,20 +175,20 @@ struct LayeredSlice: BeginsAtTime {
         return figures
     }
 
-    /// Bytes of a slice itself, among others.
+    /// The fixed memory overhead of a slice.
     private static let ownBytes = 96
 
     // MARK: Reading and writing
 
-    /// Its table, where there is one only, which has no value twice, and nobody else reads it.
+    /// The slice's table, if it has exactly one, which has no duplicate values and is not being checkpointed.
     var onlyBox: SliceBox? {
         guard self.layers.count == 1, self.layers[0].writing == nil, self.layers[0].isComplete else { return nil }
         return self.layers[0].box
     }
 
-    /// Takes a table, which nobody else changes any more, as a layer.
+    /// Takes ownership of a table as a new layer.
     ///
-    /// - Returns: False where it is better merged.
+    /// - Returns: False if the table should be merged instead.
     mutating func add(_ box: SliceBox) -> Bool {
         guard !self.isPacked, self.layers.count < Self.layerLimit else { return false }
         if box.table.isComplete, self.layers.last?.isOpen == true { return false }
@@ -187,7 +196,7 @@ struct LayeredSlice: BeginsAtTime {
         return true
     }
 
-    /// The layer that more may go into, made where there is none.
+    /// Returns the layer that accepts new data, creating it if necessary.
     mutating func open(_ make: () -> SliceBox) -> SliceBox {
         if self.moving?.source == self.layers.count - 1 { _ = self.merge(limit: .max) }
         if let last = self.layers.last, last.isOpen, let box = last.box { return box }
@@ -196,18 +205,23 @@ struct LayeredSlice: BeginsAtTime {
         return box
     }
 
-    /// Everything as tables for a rolling window, which may have keys and values in common; only where nothing of it is on
-    /// disk.
+    /// Returns all data as tables for a rolling window.
+    ///
+    /// The tables may share keys and values.
+    ///
+    /// No part of the slice may be on disk.
     mutating func tables(_ make: () -> SliceBox) -> [SliceBox] {
         if self.layers.allSatisfy(\.isComplete) { return [self.settled(make)] }
         if self.moving != nil { _ = self.merge(limit: .max) }
         return self.layers.compactMap(\.box)
     }
 
-    /// Everything as one table; only where nothing of it is on disk.
+    /// Merges all layers and returns the resulting table.
     ///
-    /// Where the oldest layer is being written it is copied. Otherwise it takes the others, and is written anew if there is
-    /// another checkpoint before the slice is over.
+    /// No part of the slice may be on disk.
+    ///
+    /// If the oldest layer is being checkpointed, it is copied. Otherwise the other layers are merged into it, and it
+    /// is rewritten if another checkpoint occurs before the slice expires.
     mutating func settled(_ make: () -> SliceBox) -> SliceBox {
         while self.merge(limit: .max) {}
         let oldest = self.layers[0]
@@ -222,9 +236,9 @@ struct LayeredSlice: BeginsAtTime {
         return box
     }
 
-    /// Merges some keys of two layers that belong together.
+    /// Merges up to `limit` keys of two adjacent layers that can be combined.
     ///
-    /// - Returns: False where no layers do.
+    /// - Returns: False if no layers can be combined.
     mutating func merge(limit: Int) -> Bool {
         guard let move = self.moving ?? self.nextMove else { return false }
         let source = move.source
@@ -240,7 +254,7 @@ struct LayeredSlice: BeginsAtTime {
             let words = unsafe UnsafeMutablePointer(mutating: row.payload.assumingMemoryBound(to: UInt64.self))
             let states = unsafe into.table.states(of: row.key, longKey: row.longKey)
             unsafe into.table.merge(words, of: from.table, into: states)
-            // It is in one layer at any moment.
+            // Clear the source so that each state is in exactly one layer at all times.
             unsafe words.update(repeating: 0, count: from.table.layout.wordCount)
         }
         self.moving = (source, cursor)
@@ -261,9 +275,9 @@ struct LayeredSlice: BeginsAtTime {
 
     var isSpilled: Bool { self.layers.contains { $0.box == nil } }
 
-    /// Moves layers from memory to disk: all, or those only whose memory goes free.
+    /// Spills layers to disk: either all of them, or only those whose memory would be freed.
     ///
-    /// - Returns: What they are there.
+    /// - Returns: The spilled tables.
     mutating func spill(to store: any SpillStore, all: Bool) throws(SpillError) -> [SpilledTable] {
         var tables: [SpilledTable] = []
         if self.moving != nil { _ = self.merge(limit: .max) }
@@ -279,17 +293,17 @@ struct LayeredSlice: BeginsAtTime {
 
     // MARK: Checkpoints
 
-    /// Adds up the keys of the pieces that it still consists of, by checkpoint.
+    /// Adds the key counts of the slice's live pieces to the totals for each checkpoint.
     func countPieces(into counts: inout [Int64: Int]) {
         for layer in self.layers {
             for piece in layer.pieces { counts[piece.id.checkpoint, default: 0] += piece.keyCount }
         }
     }
 
-    /// Hands all layers over, and changes none of them until the checkpoint is settled.
+    /// Returns the pieces of all layers, which then remain unchanged until the checkpoint is settled.
     ///
-    /// `next` numbers a new piece. Of the checkpoints in `sparse` most pieces are nobody's any more: what is left of them is
-    /// written anew.
+    /// `next` returns the ID for a new piece. `sparse` lists the checkpoints whose pieces are mostly unreferenced;
+    /// their remaining pieces are rewritten.
     mutating func freeze(sparse: Set<Int64>, next: () -> PieceID) -> [StatePiece] {
         if self.moving != nil { _ = self.merge(limit: .max) }
         self.dropPieces(sparse: sparse)
@@ -313,10 +327,12 @@ struct LayeredSlice: BeginsAtTime {
         return pieces
     }
 
-    /// Forgets that layers are stored where they are better written anew; those behind them then as well, since pieces are
-    /// restored in the order in which they were written.
+    /// Discards the stored pieces of layers that should be rewritten.
+    ///
+    /// The pieces of all later layers are discarded too, because pieces are restored in the order in which they were
+    /// written.
     private mutating func dropPieces(sparse: Set<Int64>) {
-        // Those up to the one whose content isn't all there yet stay as they are.
+        // Layers up to and including the one that is still being restored are left unchanged.
         let begin = self.layers.firstIndex(where: \.isRestoring).map { $0 + 1 } ?? 0
         let first = self.layers[begin...].firstIndex { layer in
             let keyCount = layer.pieces.reduce(0) { $0 + $1.keyCount }
@@ -327,7 +343,7 @@ struct LayeredSlice: BeginsAtTime {
         for index in self.layers.indices.dropFirst(first) { self.layers[index].pieces = [] }
     }
 
-    /// The checkpoint that was handed over last is complete, or was given up.
+    /// Unfreezes the layers after the last checkpoint has completed or been aborted.
     mutating func settle(_ checkpoint: Int64, isStored: Bool) {
         for index in self.layers.indices {
             guard let id = self.layers[index].writing, id.checkpoint <= checkpoint else { continue }
@@ -337,26 +353,27 @@ struct LayeredSlice: BeginsAtTime {
         }
     }
 
-    /// Remembers of what was restored that a complete checkpoint holds it.
+    /// Records that a completed checkpoint contains a piece that was restored.
     ///
-    /// What had to be spilled meanwhile isn't cut as the checkpoint's pieces are: the next one writes it anew.
+    /// Data that was spilled during the restore is not divided like the checkpoint's pieces, so the next checkpoint
+    /// rewrites it.
     mutating func noteStored(_ piece: StoredPiece) {
         guard !self.isSpilled else { return }
         self.layers[0].pieces.append(piece)
     }
 }
 
-/// A layer of a slice, for whoever writes a checkpoint.
+/// A frozen layer of a slice, for the checkpoint writer.
 ///
 /// | bytes    | field of a chunk                                     |
 /// | -------- | ---------------------------------------------------- |
 /// | u32, u32 | ``magic``, ``version``                               |
-/// | i64, u32 | where the slice begins, number of rows               |
-/// | –        | rows, as ``SnapshotFormat`` has them                 |
-// SAFETY: a slice doesn't change a layer that it has handed over before the checkpoint is settled, which is when nobody
-// reads this any more.
+/// | i64, u32 | slice start, number of rows                          |
+/// | –        | rows in ``SnapshotFormat``                           |
+// SAFETY: a slice does not modify a frozen layer until the checkpoint is settled, and after that nothing reads this
+// value.
 struct FrozenSlice: FrozenState, @unchecked Sendable {
-    /// `WSLC`, little endian.
+    /// The bytes `WSLC` as a little-endian integer.
     static let magic: UInt32 = 0x434C_5357
     static let version: UInt32 = 1
 
@@ -373,7 +390,7 @@ struct FrozenSlice: FrozenState, @unchecked Sendable {
     }
 }
 
-/// Rows of a slice in chunks, each of which is a frame of a blob.
+/// A writer that groups the rows of a slice into chunks, each of which becomes one frame of a blob.
 struct SliceChunks: ~Copyable {
     private let start: Int64
     private var buffer = ByteBuffer(capacity: 2 * Self.chunkBytes)
@@ -386,7 +403,7 @@ struct SliceChunks: ~Copyable {
         self.start = start
     }
 
-    /// Adds the row that `body` appends, and hands a chunk over that is full.
+    /// Adds the row that `body` appends, and writes the chunk if it is full.
     mutating func append(_ write: ([UInt8]) throws -> Void, _ body: (inout ByteBuffer) -> Void) throws {
         if self.count == 0 { self.begin() }
         body(&self.buffer)
@@ -394,7 +411,7 @@ struct SliceChunks: ~Copyable {
         if self.buffer.count >= Self.chunkBytes { try self.flush(write) }
     }
 
-    /// Hands over what is left.
+    /// Writes the last, partial chunk.
     mutating func flush(_ write: ([UInt8]) throws -> Void) throws {
         guard self.count > 0 else { return }
         self.buffer.replace(at: Self.countOffset, littleEndian: self.count)

@@ -1,9 +1,9 @@
 internal import CKernels
 
-/// In which slice each value of a key was last seen, while any slice of a window holds it.
+/// A table of the latest slice in which each value of a key appears, for as long as that slice is in the window.
 ///
-/// An open-addressing table of `[hash, a, b, key number, slice]`, at most half full; a long value counts by its 152 bits of
-/// hash. Removal moves what follows back, so that nothing is left behind.
+/// It is an open-addressing table of `[hash, a, b, key number, slice]` that is at most half full. A long value is
+/// identified by 152 bits of hash. Removal shifts the following entries back, so there are no tombstones.
 @safe
 struct OccurrenceTable: ~Copyable {
     private static let entryWords = 5
@@ -20,7 +20,7 @@ struct OccurrenceTable: ~Copyable {
         unsafe weir_table_free(self.entries, self.bytes)
     }
 
-    /// Free entries, on large pages where they are many: values are looked for anywhere among them.
+    /// Allocates empty entries, using huge pages for a large table because access is random.
     private static func allocate(_ count: Int) -> UnsafeMutablePointer<UInt64> {
         guard let memory = unsafe weir_table_allocate(count * Self.entryWords * 8) else {
             fatalError("can't allocate a table of \(count) values: the system is out of memory")
@@ -30,7 +30,7 @@ struct OccurrenceTable: ~Copyable {
 
     var bytes: Int { (self.mask + 1) * Self.entryWords * 8 }
 
-    /// Never zero, which is a free entry.
+    /// Returns a hash that is never zero, since zero marks an empty entry.
     private static func hash(_ value: KeyWords, _ key: UInt64) -> UInt64 {
         KeyWords.mix(value.hash, key ^ 0x9E37_79B9_7F4A_7C15) | 1 << 63
     }
@@ -52,7 +52,7 @@ struct OccurrenceTable: ~Copyable {
         }
     }
 
-    /// Fetches the entry of a value, which lies on one line of the cache or on two.
+    /// Prefetches the entry of a value, which spans one or two cache lines.
     @inline(__always)
     func prefetch(_ value: KeyWords, key: UInt64) {
         let words = unsafe self.entry(Int(truncatingIfNeeded: Self.hash(value, key)) & self.mask)
@@ -60,9 +60,9 @@ struct OccurrenceTable: ~Copyable {
         unsafe weir_prefetch(words + 4)
     }
 
-    /// A value of a key was seen in a slice, which comes behind all before it.
+    /// Records that a key has a value in a slice, which must not be older than any slice entered before.
     ///
-    /// - Returns: Whether no other slice holds it.
+    /// - Returns: Whether no other slice contains the value.
     mutating func enter(_ value: KeyWords, key: UInt64, slice: Int64) -> Bool {
         if (self.count + 1) * 2 > self.mask + 1 { self.grow() }
         let hash = Self.hash(value, key)
@@ -78,9 +78,9 @@ struct OccurrenceTable: ~Copyable {
         return true
     }
 
-    /// A slice that holds a value of a key goes.
+    /// Records that a slice containing a key's value has left the window.
     ///
-    /// - Returns: Whether it was the last one to hold it.
+    /// - Returns: Whether it was the last slice that contained the value.
     mutating func leave(_ value: KeyWords, key: UInt64, slice: Int64) -> Bool {
         let (index, isThere) = self.find(value, key, Self.hash(value, key))
         guard isThere, unsafe self.entry(index)[4] == UInt64(bitPattern: slice) else { return false }
@@ -93,7 +93,7 @@ struct OccurrenceTable: ~Copyable {
         var index = (removed &+ 1) & self.mask
         while unsafe self.entry(index)[0] != 0 {
             let home = unsafe Int(truncatingIfNeeded: self.entry(index)[0]) & self.mask
-            // What may lie at the hole as well moves there.
+            // Move the entry into the hole if the hole is on its probe path.
             if (index &- home) & self.mask >= (index &- hole) & self.mask {
                 unsafe self.entry(hole).update(from: self.entry(index), count: Self.entryWords)
                 hole = index

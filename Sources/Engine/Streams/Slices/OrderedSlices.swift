@@ -1,11 +1,11 @@
-/// What begins at a time.
+/// A type that has a start time.
 protocol BeginsAtTime {
     var start: Int64 { get }
 }
 
-/// Slices in the order of their starts, each of which is found, added or taken away as quickly among a million as among ten.
+/// A collection of slices sorted by start time, with fast lookup, insertion and removal even for millions of slices.
 ///
-/// They lie in runs of at most ``runLimit``, none of them empty: what moves for one is a part of its run.
+/// The slices are stored in non-empty runs of at most ``runLimit``, so an update moves only part of one run.
 struct OrderedSlices<Slice: BeginsAtTime>: BidirectionalCollection {
     struct Index: Comparable {
         fileprivate var run: Int
@@ -41,21 +41,21 @@ struct OrderedSlices<Slice: BeginsAtTime>: BidirectionalCollection {
         _modify { yield &self.runs[index.run][index.offset] }
     }
 
-    /// The first that begins at or behind a time.
+    /// Returns the position of the first slice that starts at or after a time.
     func position(of start: Int64) -> Index {
-        // The newest are asked for most.
+        // The newest slices are requested most often.
         guard let newest = self.runs.last, let last = newest.last, last.start >= start else { return self.endIndex }
         let run = Self.first(0, self.runs.count - 1) { self.runs[$0].last.map { $0.start >= start } ?? true }
         return Index(run: run, offset: Self.first(0, self.runs[run].count) { self.runs[run][$0].start >= start })
     }
 
-    /// The one that begins at a time.
+    /// Returns the position of the slice that starts exactly at a time.
     func position(at start: Int64) -> Index? {
         let position = self.position(of: start)
         return position < self.endIndex && self[position].start == start ? position : nil
     }
 
-    /// The first number from `low` for which `isBehind` holds, which holds for all behind it; `high` where it holds for none.
+    /// Returns the first index in `low..<high` that satisfies a monotonic predicate, or `high` if none does.
     private static func first(_ low: Int, _ high: Int, _ isBehind: (Int) -> Bool) -> Int {
         var (low, high) = (low, high)
         while low < high {
@@ -65,9 +65,9 @@ struct OrderedSlices<Slice: BeginsAtTime>: BidirectionalCollection {
         return low
     }
 
-    /// Adds a slice where ``position(of:)`` says that it belongs.
+    /// Inserts a slice at the position that ``position(of:)`` returned for it.
     ///
-    /// - Returns: Where it is.
+    /// - Returns: The slice's new position.
     @discardableResult
     mutating func insert(_ slice: Slice, at position: Index) -> Index {
         self.count += 1
@@ -86,7 +86,7 @@ struct OrderedSlices<Slice: BeginsAtTime>: BidirectionalCollection {
         return place
     }
 
-    /// Takes the oldest away.
+    /// Removes and returns the oldest slice.
     mutating func removeFirst() -> Slice {
         let slice = self.runs[0].removeFirst()
         if self.runs[0].isEmpty { self.runs.removeFirst() }
@@ -94,7 +94,7 @@ struct OrderedSlices<Slice: BeginsAtTime>: BidirectionalCollection {
         return slice
     }
 
-    /// Changes each of them, in their order.
+    /// Applies a mutation to each slice, in order.
     mutating func changeAll<Failure: Error>(_ body: (inout Slice) throws(Failure) -> Void) throws(Failure) {
         for run in self.runs.indices {
             for offset in self.runs[run].indices { try body(&self.runs[run][offset]) }

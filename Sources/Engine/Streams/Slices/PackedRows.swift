@@ -1,21 +1,24 @@
 internal import WireFormat
 
-/// The rows of a slice that hasn't got many yet, as they came: a table would take several times what they do, and most
-/// windows that are open in great number are never larger.
+/// The rows of a small slice, stored as they arrived.
+///
+/// A table would take several times as much memory, and when many windows are open, most of them stay this small.
 struct PackedRows {
-    /// Rows begin at multiples of 8, as in a ``RecordBatch``.
+    /// The row data.
+    ///
+    /// Rows start at multiples of 8 bytes, as in a ``RecordBatch``.
     private var words: [UInt64] = []
 
-    /// Bytes beyond which a table takes no more.
+    /// The maximum size of packed rows, above which a table is no larger.
     private static let bytesLimit = 512
 
     var isEmpty: Bool { self.words.isEmpty }
 
-    /// Bytes that they take.
+    /// The memory use in bytes.
     var bytes: Int { self.words.isEmpty ? 0 : self.words.capacity * 8 + Self.headerBytes }
     private static let headerBytes = 32
 
-    /// A key that came several times counts as often.
+    /// The number of rows, which counts a key once for each time that it arrived.
     var rowCount: Int {
         var count = 0
         unsafe self.withRows { rows, byteCount in
@@ -28,7 +31,7 @@ struct PackedRows {
         return count
     }
 
-    /// Takes the rows of a batch, where there is room for them.
+    /// Appends the rows of a batch, or returns false if they do not fit.
     mutating func append(_ batch: RecordBatch) -> Bool {
         guard self.words.count * 8 + batch.count <= Self.bytesLimit else { return false }
         self.words.reserveCapacity(self.words.count + batch.count / 8)
@@ -38,7 +41,7 @@ struct PackedRows {
         return true
     }
 
-    /// Takes the keys of a table, where there is room for them.
+    /// Appends the keys of a table, or returns false if they do not fit.
     mutating func append(_ table: borrowing SliceTable) -> Bool {
         guard table.keyCount * RecordBatch.headerBytes <= Self.bytesLimit - self.words.count * 8 else { return false }
         let batch = RecordBatch(form: .states, capacity: Self.bytesLimit)
@@ -63,9 +66,9 @@ struct PackedRows {
         return self.append(batch)
     }
 
-    /// Merges all into a table.
+    /// Merges all rows into a table.
     ///
-    /// - Throws: They aren't states of its layout.
+    /// - Throws: An error if the rows do not match the table's layout.
     func merge(into box: SliceBox, arena: inout Arena) throws(ValueDecodingError) {
         guard !self.words.isEmpty else { return }
         var result = Result<Void, ValueDecodingError>.success(())

@@ -1,17 +1,16 @@
 internal import FluentSyntax
 internal import JobPlan
 
-/// What every key has got in the window that moves over the slices: slices are added as they enter it and taken away as
-/// they leave, so that a window costs what changed, not what it holds.
+/// The per-key aggregates of a sliding window, maintained incrementally as slices enter and leave it.
 ///
-/// Counts, sums of integers and distinct counts can be taken away again. Other states of a key are put together from its
-/// slices when its window is fired.
+/// The cost of a window therefore depends on what changed, not on its total contents. Counts, integer sums and distinct
+/// counts can be subtracted. A key's other states are merged from its slices when the window fires.
 ///
 /// | column   | words of a key                                                             |
 /// | -------- | -------------------------------------------------------------------------- |
-/// | –        | tables of slices that hold the key                                         |
+/// | –        | number of slice tables that contain the key                                |
 /// | counter  | number of records                                                          |
-/// | number   | sum, low and high, number of values, tables whose sum isn't of integers    |
+/// | number   | sum, low and high, number of values, number of tables with non-integer sum |
 /// | distinct | number of values, number of the key                                        |
 @safe
 struct RollingWindow: ~Copyable {
@@ -19,32 +18,34 @@ struct RollingWindow: ~Copyable {
         case counter(Int)
         case sum(Int)
         case distinct(Int, set: Int)
-        /// Put together from the slices.
+        /// A state that is merged from the slices when the window fires.
         case gathered
     }
 
     private let layout: WindowLayout
     private let parts: [Part]
 
-    /// Where the states lie in slices that go to the parts.
+    /// The offset of each part's state in a slice table.
     private let offsets: [Int]
     private let wordCount: Int
 
-    /// The columns whose states may have to be put together from the slices.
+    /// The columns whose states may have to be merged from the slices.
     let gatheredColumns: [WindowLayout.Column]
     private var short: KeyTable
     private var long: KeyTable
     private var store = ByteStore(firstChunkBytes: 4 << 10)
 
-    /// One for each distinct state; nothing else refers to them, so that none is counted or guarded.
+    /// One table for each distinct state, stored behind a pointer to avoid reference counting and access checks.
     private let occurrences: UnsafeMutablePointer<OccurrenceTable>
     private var keyNumbers: UInt64 = 0
     private var liveCount = 0
 
-    /// The tables of the slices in it, oldest first: also of those that no later window needs, until it moves on.
+    /// The tables of the slices in the window, oldest first.
+    ///
+    /// Expired slices remain until the window advances.
     private var entered: [SlicedWindows.KeptSlice] = []
 
-    /// Values of the slice that is entering or leaving.
+    /// The queued values of the slice that is entering or leaving.
     private var waiting = WaitingEntries<WaitingValue>()
     private var moving = (start: Int64(0), isEntering: true)
 
@@ -100,13 +101,15 @@ struct RollingWindow: ~Copyable {
         }
     }
 
-    /// Forgets everything: all slices of the next window enter it.
+    /// Clears the window, so that all slices of the next window must enter it again.
     mutating func reset() { self = RollingWindow(self.layout) }
 
-    /// Whether a slice that begins then has been passed, in it or left out: one that changes or comes then makes it wrong.
+    /// Returns whether the window has advanced past a slice.
+    ///
+    /// Adding or changing such a slice invalidates the window.
     func hasPassed(_ start: Int64) -> Bool { self.entered.last.map { start <= $0.start } ?? false }
 
-    /// Takes the slices away that begin before a time.
+    /// Removes the slices that start before a time.
     mutating func leaveAll(before first: Int64) {
         while let oldest = self.entered.first, oldest.start < first {
             self.leave(oldest.box, start: oldest.start)
@@ -114,19 +117,21 @@ struct RollingWindow: ~Copyable {
         }
     }
 
-    /// Where the newest of its slices begins.
+    /// The start of the newest slice in the window.
     var newest: Int64 { self.entered.last?.start ?? .min }
 
-    /// Adds a slice that begins behind ``newest``: all of its tables, which nobody changes as long as they are in it.
+    /// Adds all tables of a slice that starts after ``newest``.
+    ///
+    /// They must not change while they are in the window.
     mutating func enter(_ tables: [SlicedWindows.KeptSlice]) {
         for table in tables { self.enter(table.box, start: table.start) }
         self.entered += tables
     }
 
-    /// Keys that it holds.
+    /// The number of keys in the window.
     var keyCount: Int { self.liveCount }
 
-    /// Keys that are gone leave their slots: when they are most, the table is to be made anew.
+    /// Whether most slots belong to keys that have left the window, so that the table should be rebuilt.
     var isSparse: Bool { self.short.count + self.long.count > 2 * self.liveCount + 1_024 }
 
     private mutating func words(of row: KeyedRow) -> UnsafeMutablePointer<UInt64> {
@@ -145,7 +150,7 @@ struct RollingWindow: ~Copyable {
     private mutating func enter(_ box: SliceBox, start: Int64) {
         self.moving = (start, true)
         let sets = box.table.distincts
-        // Fetching where slots were before the table grew does no harm.
+        // Prefetching stale slot addresses after the table has grown is harmless.
         let slots = self.short.view
         box.table.forEachRowFetched(withBytes: false, ahead: { slots.prefetch($0.hash) }) { row in
             let words = unsafe self.words(of: row)
@@ -169,7 +174,7 @@ struct RollingWindow: ~Copyable {
         self.takeWaiting()
     }
 
-    /// Adds what a key has got in a slice, or takes it away.
+    /// Adds or subtracts a key's states in a slice.
     private mutating func move(
         _ row: KeyedRow,
         of sets: [DistinctSet],
@@ -205,7 +210,7 @@ struct RollingWindow: ~Copyable {
         }
     }
 
-    /// Takes the values whose entries were fetched meanwhile.
+    /// Processes the queued values, whose entries have been prefetched.
     private mutating func takeWaiting() {
         let (start, isEntering) = self.moving
         let tables = unsafe self.occurrences
@@ -236,7 +241,7 @@ struct RollingWindow: ~Copyable {
 
     // MARK: Firing
 
-    /// Where the results of the columns lie in the words of a key; nil where some aren't whole numbers.
+    /// The location of each column's result in a key's words, or nil if any result is not an integer.
     var wholeNumbers: [WholeNumber]? {
         var numbers: [WholeNumber] = []
         for (column, part) in zip(self.layout.columns, self.parts) {
@@ -249,7 +254,7 @@ struct RollingWindow: ~Copyable {
         return numbers
     }
 
-    /// The next key of a walk that is in the window; nil behind the last.
+    /// Returns the next key in the window, or nil at the end of the iteration.
     func next(_ cursor: inout TableCursor) -> KeyedRow? {
         while let words = unsafe self.short.nextUsed(&cursor.shortSlot) {
             guard unsafe words[2] > 0 else { continue }
@@ -265,9 +270,11 @@ struct RollingWindow: ~Copyable {
         return nil
     }
 
-    /// The results of a key that ``next(_:)`` gave; `gather` puts its states together from the slices.
+    /// Computes the results of a key that ``next(_:)`` returned.
     ///
-    /// - Returns: What was gathered: values among the results may lie there, and are good as long as it is.
+    /// `gather` merges the key's states from the slices.
+    ///
+    /// - Returns: The merged table, if one was needed. Results may point into it, so the caller must keep it alive.
     func results(
         of row: KeyedRow,
         in arena: inout Arena,

@@ -1,8 +1,8 @@
 internal import WireFormat
 
-/// Tables of slices on their way to a subtask in the same process, which takes them as they are where it has none yet.
+/// Slice tables in transit to a subtask in the same process, which adopts a table if it has none for that slice.
 ///
-/// Isolation: one owner at a time, as ``RecordBatch``; whoever sends it forgets its tables.
+/// Isolation: one owner at a time, like ``RecordBatch``; the sender must drop its references to the tables.
 package final class ShippedTables {
     struct Slice {
         let start: Int64
@@ -11,7 +11,7 @@ package final class ShippedTables {
 
     private(set) var slices: [Slice] = []
 
-    /// Bytes of the tables, and keys in them.
+    /// The total size of the tables in bytes.
     package private(set) var byteCount = 0
     package private(set) var rowCount = 0
 
@@ -23,7 +23,7 @@ package final class ShippedTables {
         self.rowCount += box.table.keyCount
     }
 
-    /// The same as rows, for whoever isn't in this process: the next run, for instance.
+    /// The same data as encoded rows, for a consumer outside this process, such as a later run.
     package var elements: [StreamElement] {
         var elements: [StreamElement] = []
         var buffer = ByteBuffer()

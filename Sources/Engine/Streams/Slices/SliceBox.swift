@@ -1,22 +1,26 @@
 internal import JobPlan
 
-/// How many keys the next slice will have, and distinct values: about as many as the last that is complete.
+/// An estimate of the number of keys and distinct values in the next slice, based on the last completed one.
 struct TableExpectation {
     private(set) var shortKeyCount = 0
     private(set) var valueCounts: [Int] = []
 
-    /// Whether the values of each distinct state hardly ever repeat, so that looking for each before it is shipped is in vain.
+    /// For each distinct state, whether its values repeat so rarely that deduplicating them before sending is wasted
+    /// work.
     private(set) var areUnique: [Bool] = []
 
-    /// Tables in turn that don't look, before one looks again.
+    /// The number of consecutive tables since the last one that checked for duplicates.
     private var unseenCount = 0
 
-    /// Open slices beyond which each starts small: they may be many because time is scattered, and few keys in each.
+    /// The number of open slices above which new ones start small, since scattered times produce many slices with few
+    /// keys.
     private static let openLimit = 8
 
     func next(openCount: Int) -> TableExpectation { openCount < Self.openLimit ? self : TableExpectation() }
 
-    /// A slice that is opened again for a few records says little: what is known is forgotten by and by.
+    /// Updates the estimate from a table.
+    ///
+    /// It decays gradually, since a slice reopened for a few records is not typical.
     mutating func learn(from table: borrowing SliceTable) {
         self.shortKeyCount = Self.learned(table.short.count, self.shortKeyCount)
         for (index, set) in table.distincts.enumerated() {
@@ -31,36 +35,42 @@ struct TableExpectation {
         self.unseenCount = (self.unseenCount + 1) % Self.lookEvery
     }
 
-    /// Whether the next table takes the values of a distinct state without looking for them.
+    /// Returns whether the next table skips deduplication for a distinct state.
     func keepsRepeats(_ set: Int) -> Bool {
         self.unseenCount > 0 && set < self.areUnique.count && self.areUnique[set]
     }
 
-    /// Fewer values say nothing, and cost nothing.
+    /// The minimum number of values for a meaningful estimate.
+    ///
+    /// Smaller sets are cheap to deduplicate anyway.
     private static let judgedCount = 256
 
-    /// Values are unique where fewer than one in so many is a repeat.
+    /// Values are considered unique if fewer than one in this many is a duplicate.
     private static let repeatLimit = 4
     private static let lookEvery = 16
 
     private static func learned(_ count: Int, _ known: Int) -> Int { max(count, known - known / 8) }
 }
 
-/// The table of a slice, which is given from hand to hand.
+/// A reference to the table of a slice, which allows it to be passed between owners.
 final class SliceBox {
     var table: SliceTable
 
-    /// `isShipped`: Whether its states are merged into others before anybody looks at them.
+    /// Creates an empty table.
+    ///
+    /// `isShipped` means that its states will be merged into another table before they are read.
     init(_ layout: WindowLayout, expectation: TableExpectation = TableExpectation(), isShipped: Bool = false) {
         self.table = SliceTable(layout, expectation: expectation, isShipped: isShipped)
     }
 
-    /// Takes pairs that wait in a host; `times` where the layout needs them.
+    /// Adds pairs that are buffered in a host.
     ///
-    /// - Returns: Bytes by which the table grew.
+    /// `times` is used only if the layout needs it.
+    ///
+    /// - Returns: The number of bytes by which the table grew.
     func add(_ pairs: PairSelection, of host: borrowing StreamMapHost, times: [Int64]) -> Int {
         let bytesBefore = self.table.bytes
-        // Through one access: each costs more than a key does.
+        // Access the property only once, because each access check costs more than adding a key.
         self.table.add(pairs, of: host, times: times)
         return self.table.bytes - bytesBefore
     }
@@ -72,7 +82,7 @@ extension SliceTable {
         let view = self.short.view
         let count = pairs.count
         if !view.isCached { for index in 0..<count { view.prefetch(unsafe keys[pairs[index]].hash) } }
-        // Slots stay where they are while the batch is taken.
+        // Reserve space so that slots do not move while the batch is added.
         self.short.reserve(count)
         self.long.reserve(count)
         unsafe withUnsafeTemporaryAllocation(of: UnsafeMutablePointer<UInt64>.self, capacity: count) { states in
@@ -86,7 +96,7 @@ extension SliceTable {
         }
     }
 
-    /// Takes the values of one column.
+    /// Adds the values of one column.
     private mutating func add(
         _ column: WindowLayout.Column,
         of host: borrowing StreamMapHost,
@@ -102,7 +112,7 @@ extension SliceTable {
             return
         }
         guard let number = column.aggregate.column else {
-            // Records are counted, whatever their values are.
+            // This column counts records regardless of their values.
             for index in 0..<states.count { unsafe states[index][column.offset] &+= 1 }
             return
         }
@@ -118,7 +128,7 @@ extension SliceTable {
 }
 
 extension SliceTable {
-    /// Fetches where texts of a batch will be looked for in a set that is larger than a cache.
+    /// Prefetches the slots for a batch's strings in a set that does not fit in the CPU cache.
     private mutating func fetch(
         _ column: WindowLayout.Column,
         _ set: DistinctSet,
@@ -139,7 +149,7 @@ extension SliceTable {
 }
 
 extension StreamMapHost {
-    /// The key of a pair, and its bytes where it is long.
+    /// Returns the key of a pair, with the address of its bytes if it is long.
     @inline(__always)
     func key(_ index: Int) -> (KeyWords, UnsafeRawPointer?) {
         let key = unsafe self.pairs.keys[index]

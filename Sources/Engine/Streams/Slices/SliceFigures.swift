@@ -1,18 +1,20 @@
-/// What slices take.
+/// The size metrics of one or more slices.
 struct SliceFigures {
-    /// In memory.
+    /// The number of bytes in memory.
     var bytes = 0
 
-    /// Of these, what goes free where they are spilled now.
+    /// The number of bytes that spilling would free now.
     var bytesToSpill = 0
 
-    /// What they will soon take in addition, while their tables grow.
+    /// The number of additional bytes that the tables will soon need in order to grow.
     var growthBytes = 0
 
-    /// One in several layers or slices counts several times.
+    /// The number of keys.
+    ///
+    /// A key that appears in several layers or slices is counted once for each.
     var keyCount = 0
 
-    /// On disk.
+    /// The number of bytes on disk.
     var storedBytes: Int64 = 0
 
     static func += (sum: inout Self, other: Self) {

@@ -1,8 +1,8 @@
-/// Where windows of one size and slide begin and end, and which slices they are made of; all times in milliseconds.
+/// The boundaries of the windows with a given size and slide, and of the slices that they consist of.
 ///
-/// A window begins at every `offset + k × slide` and holds the times from there up to, not including, `size` later. Every
-/// beginning and every end of a window is the boundary of two slices, so that a window is made of whole slices and a record
-/// is aggregated once, however many windows it belongs to.
+/// All times are in milliseconds. A window starts at each `offset + k × slide` and ends, exclusively, `size` later.
+/// Every window start and end is a slice boundary. A window therefore consists of whole slices, and each record is
+/// aggregated once regardless of how many windows contain it.
 ///
 /// Source: Krishnamurthy et al., "On-the-fly sharing for streamed aggregation", 2006 (paired windows).
 package struct SliceGrid: Hashable, Sendable {
@@ -10,7 +10,9 @@ package struct SliceGrid: Hashable, Sendable {
     package let slide: Int64
     package let offset: Int64
 
-    /// Where windows follow a clock, `size` and `slide` are only what they mostly are.
+    /// The time zone grid, if windows follow local time.
+    ///
+    /// In that case `size` and `slide` are only nominal.
     private let clock: Clock
 
     private enum Clock: Hashable, Sendable {
@@ -18,12 +20,14 @@ package struct SliceGrid: Hashable, Sendable {
         indirect case zoned(ClockGrid)
     }
 
-    /// Times beyond this, in either direction, are refused as event times: arithmetic on those within can't overflow.
+    /// The maximum magnitude of an event time, which ensures that arithmetic on times cannot overflow.
     ///
     /// Source: ECMA-262, time values; 273,790 years.
     package static let timeLimit: Int64 = 8_640_000_000_000_000
 
-    /// - Precondition: `size` and `slide` are 1…``timeLimit``, `offset` 0…`slide`.
+    /// Creates a grid of fixed-length windows.
+    ///
+    /// - Precondition: `size` and `slide` are in 1…``timeLimit``, and `offset` is in `0..<slide`.
     package init(size: Int64, slide: Int64, offset: Int64 = 0) {
         precondition((1...Self.timeLimit).contains(size) && (1...Self.timeLimit).contains(slide), "windows have a size")
         precondition(offset >= 0 && offset < slide, "an offset is less than a slide")
@@ -37,16 +41,18 @@ package struct SliceGrid: Hashable, Sendable {
         (self.size, self.slide, self.offset, self.clock) = (size, slide, 0, .zoned(grid))
     }
 
-    /// What state of such windows means: equal texts, and no others, can read each other's.
+    /// A description of the windows.
+    ///
+    /// Two window states are compatible exactly if their descriptions are equal.
     var shape: String { self.clockGrid?.shape ?? "window \(self.size) every \(self.slide) from \(self.offset)" }
 
-    /// Whether all windows are of one length, and begin where they always did.
+    /// Whether all windows have the same length and fixed boundaries.
     var isEven: Bool { self.clockGrid == nil }
 
     @inline(__always)
     private var clockGrid: ClockGrid? { if case .zoned(let grid) = self.clock { grid } else { nil } }
 
-    /// One window that holds every time.
+    /// A grid with a single window that covers all time.
     static let everything = SliceGrid(
         uncheckedSize: 4 * Self.timeLimit,
         slide: 4 * Self.timeLimit,
@@ -60,7 +66,7 @@ package struct SliceGrid: Hashable, Sendable {
         self.clock = .none
     }
 
-    /// The start of the newest window that begins at or before a time.
+    /// Returns the start of the latest window that starts at or before a time.
     @inline(__always)
     private func lastStart(_ time: Int64) -> Int64 {
         let distance = time - self.offset
@@ -68,60 +74,62 @@ package struct SliceGrid: Hashable, Sendable {
         return time - (rest < 0 ? rest + self.slide : rest)
     }
 
-    /// Where the slice begins that a time lies in.
+    /// Returns the start of the slice that contains a time.
     @inline(__always)
     package func sliceStart(of time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).lowerBound }
         return max(self.lastStart(time), self.lastStart(time - self.size) + self.size)
     }
 
-    /// Where the slice ends that a time lies in.
+    /// Returns the end of the slice that contains a time.
     package func sliceEnd(of time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).upperBound }
         return min(self.lastStart(time), self.lastStart(time - self.size) + self.size) + self.slide
     }
 
-    /// Whether a time lies in any window: where the slide is larger than the size there are gaps.
+    /// Returns whether any window contains a time.
+    ///
+    /// There are gaps if the slide is larger than the size.
     @inline(__always)
     package func contains(_ time: Int64) -> Bool {
         if self.clockGrid != nil { return true }
         return time - self.lastStart(time) < self.size
     }
 
-    /// The end of the first window that holds a time; of the next one behind it where none does.
+    /// Returns the end of the first window that contains a time, or of the next window if none does.
     @inline(__always)
     package func firstWindowEnd(holding time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).upperBound }
         return self.lastStart(time - self.size) + self.slide + self.size
     }
 
-    /// The end of the last window that begins at or before a time.
+    /// Returns the end of the last window that starts at or before a time.
     package func lastWindowEnd(holding time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.lastEnd(holding: time) }
         return self.lastStart(time) + self.size
     }
 
-    /// Where the window begins that ends then.
+    /// Returns the start of the window that has the given end.
     @inline(__always)
     package func start(ofWindowEnding end: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.start(ofWindowEnding: end) }
         return end - self.size
     }
 
-    /// The end of the last window that is over by a time.
+    /// Returns the latest window end that is at or before a time.
     package func lastWindowEnd(by time: Int64) -> Int64 {
         if let clock = self.clockGrid { return clock.window(holding: time).lowerBound }
         return self.firstWindowEnd(holding: time) - self.slide
     }
 
-    /// The first window's end that is later than a time.
+    /// Returns the first window end that is after a time.
     package func windowEnd(after time: Int64) -> Int64 {
         self.firstWindowEnd(holding: time)
     }
 }
 
 extension SliceGrid {
-    /// The slice that a time lies in, and what holds of all times in it.
+    /// Returns the slice that contains a time, with the properties that all of its times share.
     func span(of time: Int64) -> SliceSpan {
         SliceSpan(
             start: self.sliceStart(of: time),
@@ -132,14 +140,18 @@ extension SliceGrid {
     }
 }
 
-/// A slice of ``SliceGrid``: consecutive records mostly lie in the same, and need no division then.
+/// A slice of a ``SliceGrid``.
+///
+/// Caching it avoids a division for consecutive records, which are usually in one slice.
 struct SliceSpan {
     let start: Int64
     let end: Int64
     let isInWindow: Bool
     let firstWindowEnd: Int64
 
-    /// Holds no time; what isn't cut into slices is in its window.
+    /// An empty span.
+    ///
+    /// Its `isInWindow` is true, so that records are kept if windows are not sliced.
     static let none = SliceSpan(start: 0, end: 0, isInWindow: true, firstWindowEnd: 0)
 
     @inline(__always)

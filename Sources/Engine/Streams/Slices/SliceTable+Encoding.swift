@@ -1,18 +1,18 @@
 internal import JobPlan
 internal import WireFormat
 
-/// The binary form of a key's states: what crosses the exchange, is spilled and stored.
+/// The binary encoding of a key's aggregate states, used for the exchange, spilling and checkpoints.
 ///
-/// Its columns follow each other without padding; numbers are little endian.
+/// Columns are concatenated without padding, and numbers are little-endian.
 ///
 /// | state    | bytes                                                                                      |
 /// | -------- | ------------------------------------------------------------------------------------------ |
 /// | counter  | u64                                                                                        |
-/// | number   | u8 0: nothing; 1: i64 integer, u64 number of values; 2: u32 length, an ``AggregateState``  |
-/// | ordered  | u8 0: nothing; 1: i64 time, u32 length, encoded value                                      |
-/// | chain    | u32 number of values, each u32 length, encoded value; so are ranked ones                   |
+/// | number   | u8 0: empty; 1: i64 integer, u64 number of values; 2: u32 length, an ``AggregateState``    |
+/// | ordered  | u8 0: empty; 1: i64 time, u32 length, encoded value                                        |
+/// | chain    | u32 number of values, each u32 length, encoded value; ranked states are the same           |
 /// | distinct | u32 number of values, each u8 1 for text, u32 length, text or key encoding                 |
-/// | sketch   | u8 0: nothing; 1: the registers                                                            |
+/// | sketch   | u8 0: empty; 1: the registers                                                              |
 /// | span     | i64 earliest, i64 latest time                                                              |
 extension SliceTable {
     func encode(_ states: UnsafePointer<UInt64>, into buffer: inout ByteBuffer) {
@@ -68,7 +68,7 @@ extension SliceTable {
     }
 
     private func encodeDistinct(_ set: DistinctSet, from newest: UInt64, into buffer: inout ByteBuffer) {
-        // The closure may not write to an inout that it captures while others do: it has the buffer for itself.
+        // This is a separate function so that the closure has exclusive access to the captured inout buffer.
         set.forEachValue(from: newest) { key, bytes in
             buffer.append(key.isText ? 1 : 0)
             Self.append(bytes, to: &buffer)
@@ -102,17 +102,17 @@ extension SliceTable {
 
     // MARK: Decoding
 
-    /// Rows whose slots are fetched before they are needed.
+    /// The number of rows whose slots are prefetched ahead of their use.
     private static let rowsAhead = 12
 
-    /// Takes the encoded states of many keys.
+    /// Merges the encoded states of all keys in a batch.
     ///
-    /// - Throws: As ``merge(_:into:arena:)``.
+    /// - Throws: The same errors as ``merge(_:into:arena:)``.
     mutating func merge(_ batch: RecordBatch, arena: inout Arena) throws(ValueDecodingError) {
         try unsafe self.merge(rows: UnsafeRawPointer(batch.base), byteCount: batch.count, arena: &arena)
     }
 
-    /// The same of rows that lie as those of a batch do.
+    /// Merges rows that have the same memory layout as those of a batch.
     mutating func merge(
         rows start: UnsafeRawPointer,
         byteCount count: Int,
@@ -126,7 +126,7 @@ extension SliceTable {
             if ahead < count { ahead += unsafe self.fetch(RecordRow(start + ahead)) }
             let row = unsafe RecordRow(start + offset)
             let key = KeyWords(a: row.a, b: row.b)
-            // What waits knows where states are.
+            // Queued inserts hold pointers to states, so they must be applied before the states move.
             if self.mayMoveStates(forLongKey: row.keyBytes > 0) { self.insert(&waiting) }
             let states = unsafe self.states(of: key, longKey: row.keyBytes > 0 ? row.key : nil)
             let encoded = unsafe Bytes(start: row.payload.assumingMemoryBound(to: UInt8.self), count: row.payloadBytes)
@@ -136,7 +136,7 @@ extension SliceTable {
         self.insert(&waiting)
     }
 
-    /// A value of a key that was encoded, where its bytes lie.
+    /// A queued insertion of a distinct value, which points to the value's encoded bytes.
     @safe
     struct WaitingInsert {
         let value: KeyWords
@@ -153,9 +153,9 @@ extension SliceTable {
         }
     }
 
-    /// Takes so many rows of a ``SnapshotFormat`` that lie before a reader, but for those of a hash that isn't `wanted`.
+    /// Merges `count` rows in ``SnapshotFormat`` from a reader, skipping keys whose hash is not `wanted`.
     ///
-    /// - Throws: As ``merge(_:into:arena:)``.
+    /// - Throws: The same errors as ``merge(_:into:arena:)``.
     mutating func merge(
         _ reader: inout StateReader,
         rows count: UInt32,
@@ -181,21 +181,21 @@ extension SliceTable {
 
     @inline(__always)
     private func fetch(_ reader: inout StateReader) {
-        // One that can't be read is found when its turn comes.
+        // An invalid row is reported later, when it is merged.
         guard let row = try? SnapshotRow(&reader), unsafe row.longKey == nil else { return }
         self.short.prefetchAll(row.key.hash)
     }
 
-    /// - Returns: The size of the row.
+    /// Prefetches the slot of a row and returns the size of the row.
     @inline(__always)
     private func fetch(_ row: RecordRow) -> Int {
         if row.keyBytes == 0 { self.short.prefetch(KeyWords(a: row.a, b: row.b).hash) }
         return row.size
     }
 
-    /// Takes encoded states of a key.
+    /// Merges the encoded states of one key.
     ///
-    /// - Throws: The bytes aren't exactly the states of this layout; some of them may have been taken.
+    /// - Throws: An error if the bytes do not match this layout exactly. Some states may already have been merged.
     mutating func merge(
         _ encoded: Bytes,
         into states: UnsafeMutablePointer<UInt64>,
@@ -298,7 +298,7 @@ extension SliceTable {
     }
 }
 
-/// Reads encoded states from their beginning to their end.
+/// A sequential reader of encoded state.
 struct StateReader {
     private let all: Bytes
     private(set) var offset: Int
@@ -308,9 +308,11 @@ struct StateReader {
         self.offset = offset
     }
 
-    /// Calls `body` with the bytes of a stage's state in a checkpoint; `stored` names what is kept in it.
+    /// Calls `body` with the bytes of a stage's checkpointed state.
     ///
-    /// - Throws: What `body` throws, as an error of the engine.
+    /// `stored` names that state in error messages.
+    ///
+    /// - Throws: Any error from `body`, converted to an `EngineError`.
     static func read(
         _ snapshot: [UInt8],
         of stored: String,
@@ -328,7 +330,7 @@ struct StateReader {
         }
     }
 
-    /// Bytes that weren't read.
+    /// The number of unread bytes.
     var remainingCount: Int { self.all.count - self.offset }
 
     mutating func number<Number: FixedWidthInteger & BitwiseCopyable>(
@@ -340,7 +342,7 @@ struct StateReader {
         return self.all.littleEndian(Number.self, at: self.offset)
     }
 
-    /// One byte, 0 or 1.
+    /// Reads a byte that must be 0 or 1.
     mutating func flag() throws(ValueDecodingError) -> Bool {
         switch try self.number(UInt8.self) {
         case 0: return false
@@ -349,7 +351,7 @@ struct StateReader {
         }
     }
 
-    /// Bytes behind their length.
+    /// Reads a length-prefixed sequence of bytes.
     mutating func bytes() throws(ValueDecodingError) -> Bytes {
         try self.bytes(count: Int(try self.number(UInt32.self)))
     }
@@ -360,7 +362,7 @@ struct StateReader {
         return self.all.slice(self.offset, self.offset + count)
     }
 
-    /// Checks that nothing is left.
+    /// Throws if any bytes remain unread.
     func end() throws(ValueDecodingError) {
         guard self.offset == self.all.count else { throw .trailingBytes(offset: self.offset) }
     }

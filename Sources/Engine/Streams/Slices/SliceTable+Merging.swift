@@ -1,13 +1,13 @@
 internal import JobPlan
 
 extension SliceTable {
-    /// Takes everything that another table of the same layout holds.
+    /// Merges all contents of another table with the same layout.
     mutating func merge(_ other: borrowing SliceTable) {
-        // Fetching where slots were before the table grew does no harm.
+        // Prefetching stale slot addresses after the table has grown is harmless.
         let slots = self.short.view
         var waiting = WaitingEntries<WaitingInsert>()
         other.forEachRowFetched(ahead: { slots.prefetch($0.hash) }) { row in
-            // What waits knows where states are.
+            // Queued inserts hold pointers to states, so they must be applied before the states move.
             if self.mayMoveStates(forLongKey: unsafe row.longKey != nil) { self.insert(&waiting) }
             let states = unsafe self.states(of: row.key, longKey: row.longKey)
             let others = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
@@ -16,7 +16,7 @@ extension SliceTable {
         self.insert(&waiting)
     }
 
-    /// Takes the states that a key has in another table of the same layout.
+    /// Merges a key's states from another table with the same layout.
     mutating func merge(
         _ others: UnsafePointer<UInt64>,
         of table: borrowing SliceTable,
@@ -25,7 +25,7 @@ extension SliceTable {
         unsafe self.merge(others, of: table, into: states, columns: self.layout.columns)
     }
 
-    /// Takes the states that a key has in some columns of another table of the same layout.
+    /// Merges selected columns of a key's states from another table with the same layout.
     mutating func merge(
         _ others: UnsafePointer<UInt64>,
         of table: borrowing SliceTable,
@@ -85,7 +85,7 @@ extension SliceTable {
         unsafe self.mergeWide(Self.numberState(others, column), into: words, column)
     }
 
-    /// - Returns: False, and nothing is done, where the sum doesn't fit.
+    /// Merges two integer states, or returns false without changing anything if the sum overflows.
     static func mergeIntegers(
         _ others: UnsafePointer<UInt64>,
         into words: UnsafeMutablePointer<UInt64>,
@@ -116,7 +116,7 @@ extension SliceTable {
         unsafe self.keep(Self.value(at: node), time: Int64(bitPattern: others[0]), in: words, takesLast: takesLast)
     }
 
-    /// Keeps an encoded value where its time makes it the first or the last.
+    /// Stores an encoded value if its time makes it the new first or last value.
     mutating func keep(_ value: Bytes, time: Int64, in words: UnsafeMutablePointer<UInt64>, takesLast: Bool) {
         let held = unsafe Int64(bitPattern: words[0])
         if unsafe words[1] != 0 {
@@ -126,7 +126,7 @@ extension SliceTable {
         unsafe self.keep(value, in: words)
     }
 
-    /// The encoding that ``keep(_:in:)`` kept.
+    /// Returns the encoding that ``keep(_:in:)`` stored.
     static func value(at node: UnsafeRawPointer) -> Bytes {
         let count = unsafe Int(node.load(as: UInt32.self))
         return unsafe Bytes(start: (node + 8).assumingMemoryBound(to: UInt8.self), count: count)

@@ -1,35 +1,35 @@
-/// The largest values of a key: a chain of few more than are asked for.
+/// The top-N state of a key, which is a linked list of somewhat more than the N largest values.
 ///
 /// | word | of a key                                                              |
 /// | ---: | --------------------------------------------------------------------- |
-/// |  0–2 | the chain: address of the first value, of the last, number            |
-/// |  3–4 | an integer that so many values come before in any case, and whether there is one |
+/// |  0–2 | the list: address of the first value, address of the last, count      |
+/// |  3–4 | an integer lower bound on the N largest values, and whether it is set |
 extension SliceTable {
-    /// Takes a value among the largest, if it may be one of them.
+    /// Adds a value if it may be among the largest.
     mutating func addRanked(
         _ value: Value,
         _ encoding: Bytes?,
         to words: UnsafeMutablePointer<UInt64>,
         limit: Int
     ) {
-        // Of equal values the first comes first.
+        // Among equal values, the earliest one wins.
         if value.has(.integer), unsafe words[4] != 0, unsafe value.integer <= Int64(bitPattern: words[3]) { return }
         self.withEncoding(value, encoding) { table, bytes in unsafe table.appendRanked(bytes, to: words, limit: limit) }
     }
 
-    /// Adds an encoded value behind the others, and forgets those that are too small by now where they are many.
+    /// Appends an encoded value, and prunes the smallest values if the list has grown long.
     mutating func appendRanked(_ encoding: Bytes, to words: UnsafeMutablePointer<UInt64>, limit: Int) {
         unsafe self.append(encoding, to: words)
         let count = unsafe Int(words[2])
-        // Values that can't be compared are looked at again only when there are twice as many.
+        // Prune only at powers of two, so that incomparable values are not retried until the list has doubled.
         guard count >= 2 * limit, count >= Self.rankedLeast, count & (count - 1) == 0 else { return }
         unsafe Self.keepLargest(limit, in: words)
     }
 
-    /// A chain of fewer values isn't worth the sorting.
+    /// The minimum list length for which sorting is worthwhile.
     private static var rankedLeast: Int { 32 }
 
-    /// Leaves the largest values in a chain, in the order in which they came.
+    /// Prunes a list to its largest values, keeping their arrival order.
     private static func keepLargest(_ limit: Int, in words: UnsafeMutablePointer<UInt64>) {
         var arena = Arena(limitBytes: 64 << 20)
         var nodes: [UInt] = []
@@ -44,7 +44,7 @@ extension SliceTable {
             values.append(value)
             next = unsafe UInt(UnsafeRawPointer(bitPattern: next).map { unsafe $0.load(as: UInt64.self) } ?? 0)
         }
-        // The firing says what is wrong with values that can't be compared.
+        // Incomparable values are reported when the window fires.
         guard let order = try? Self.descending(values) else { return }
         let kept = order.prefix(limit).sorted()
         for (place, number) in kept.enumerated() {
@@ -60,7 +60,7 @@ extension SliceTable {
         }
     }
 
-    /// The numbers of values, the largest first, equal ones as they were.
+    /// Returns the indices of the values in a stable descending order.
     private static func descending(_ values: [Value]) throws -> [Int] {
         if values.allSatisfy({ $0.has(.integer) }) {
             return values.indices.sorted { left, right in

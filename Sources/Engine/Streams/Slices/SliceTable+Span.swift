@@ -1,9 +1,9 @@
-/// The times between which a key has got something.
+/// The span state, which tracks the earliest and latest event time of a key.
 ///
 /// | word | of a key                                            |
 /// | ---: | --------------------------------------------------- |
-/// |    0 | 1: there is a time                                  |
-/// | 1, 2 | the earliest, the latest                            |
+/// |    0 | 1 if a time has been recorded                       |
+/// | 1, 2 | the earliest time, the latest time                  |
 extension SliceTable {
     static func addSpan(from first: Int64, to last: Int64, to words: UnsafeMutablePointer<UInt64>) {
         let isNew = unsafe words[0] == 0
@@ -17,7 +17,7 @@ extension SliceTable {
         unsafe Self.addSpan(from: Int64(bitPattern: others[1]), to: Int64(bitPattern: others[2]), to: words)
     }
 
-    /// The window of a key that has one for all time.
+    /// Returns the time range that a key's records cover in a global window.
     func span(of row: KeyedRow) -> FiredWindow? {
         guard let column = self.layout.span else { return nil }
         let words = unsafe row.payload.assumingMemoryBound(to: UInt64.self) + column.offset

@@ -1,11 +1,12 @@
 extension SliceTable {
-    /// Keys whose values are fetched before the first of them is looked at: about as many as a processor fetches at once.
+    /// The number of keys whose values are prefetched together, roughly the number of loads a CPU can have in flight.
     private static var keysFetched: Int { 32 }
 
-    /// Calls `body` with every key; the payload is its states.
+    /// Calls `body` with every key and its states.
     ///
-    /// Meanwhile the newest values of the keys behind it are fetched, which lie anywhere in sets that are larger than a cache;
-    /// `ahead` is called with each key when its are. `withBytes`: Whether `body` looks at the bytes of long values.
+    /// The newest distinct values of upcoming keys are prefetched, because they are scattered across sets that do not
+    /// fit in the CPU cache. `ahead` is called with each key at prefetch time. `withBytes` is whether `body` reads the
+    /// bytes of long values.
     func forEachRowFetched(
         withBytes: Bool = true,
         ahead: (KeyWords) -> Void = { _ in },
@@ -26,7 +27,7 @@ extension SliceTable {
         }
     }
 
-    /// The distinct states whose sets are larger than a cache: offset in the states of a key, number of the set.
+    /// The state offset and set index of each distinct state whose set does not fit in the CPU cache.
     private var fetchedDistincts: [(offset: Int, set: Int)] {
         self.layout.columns.compactMap { column in
             guard case .distinct(let set) = column.storage, !self.distincts[set].isCached else { return nil }
@@ -50,7 +51,7 @@ extension SliceTable {
         for index in 0..<count { unsafe body(block[index]) }
     }
 
-    /// The newest value of a key in a distinct state.
+    /// Returns the reference to a key's newest value in a distinct state.
     private static func newest(_ row: KeyedRow, _ offset: Int) -> UInt64 {
         unsafe row.payload.assumingMemoryBound(to: UInt64.self)[offset + 2]
     }

@@ -1,8 +1,8 @@
 internal import JobPlan
 
-/// What every key has got in one slice, or in one window: the states of ``WindowLayout``, by key.
+/// A hash table of the ``WindowLayout`` states of each key in one slice or window.
 ///
-/// Everything that belongs to it lies in its own memory, so that a slice whose windows are over is dropped as a whole.
+/// The table owns all of its memory, so a slice can be freed as a whole once its windows have closed.
 @safe
 struct SliceTable: ~Copyable {
     let layout: WindowLayout
@@ -11,13 +11,16 @@ struct SliceTable: ~Copyable {
     var store = ByteStore(firstChunkBytes: 256)
     let distincts: [DistinctSet]
 
-    /// Numbers of keys given out to distinct sets.
+    /// The number of key numbers that have been assigned for use in distinct sets.
     private var keyNumbers: UInt64 = 0
 
+    /// Creates an empty table.
+    ///
     /// - Parameters:
-    ///   - layout: The states of a key.
-    ///   - expectation: How many keys and values are expected, so that the table needn't grow towards them.
-    ///   - isShipped: Whether states are merged into others before anybody looks at them: values may then be there twice.
+    ///   - layout: The layout of a key's states.
+    ///   - expectation: The expected number of keys and values, for which space is preallocated.
+    ///   - isShipped: Whether the states will be merged into another table before they are read, which allows duplicate
+    ///     values.
     init(_ layout: WindowLayout, expectation: TableExpectation = TableExpectation(), isShipped: Bool = false) {
         self.layout = layout
         let slotCount = Self.slotCount(for: expectation.shortKeyCount)
@@ -41,25 +44,28 @@ struct SliceTable: ~Copyable {
         }
     }
 
-    /// Slices are many and often small, and most have no long key.
+    /// The initial slot counts, which are small because there are many slices, often small and mostly without long
+    /// keys.
     private static let slotCountInitial = 4
     private static let longSlotCountInitial = 2
 
-    /// Slots made for an expectation: beyond it a table grows as keys come.
+    /// The maximum number of slots that are preallocated.
+    ///
+    /// Beyond it, a table grows on demand.
     private static let slotCountExpected = 1 << 20
 
-    /// Slots for about so many keys: rather for some more than that the table grows towards the last.
+    /// Returns the slot count for an expected number of keys, with some headroom to avoid growing for the last few.
     private static func slotCount(for keyCount: Int) -> Int {
         let count = KeyTable.denseSlotCount(forKeys: keyCount + keyCount / 16, least: Self.slotCountInitial)
         return min(count, Self.slotCountExpected)
     }
 
-    /// Whether no value is in it twice.
+    /// Whether the table is guaranteed to have no duplicate values.
     var isComplete: Bool { !self.distincts.contains(where: \.keepsRepeats) }
 
     var keyCount: Int { self.short.count + self.long.count }
 
-    /// Bytes of its memory, and about those of itself.
+    /// The approximate memory use in bytes, including the table's own overhead.
     var bytes: Int {
         let slots = self.short.bytes + self.long.bytes
         return Self.ownBytes + slots + self.store.usedBytes + self.distincts.reduce(0) { $0 + $1.bytes }
@@ -67,14 +73,16 @@ struct SliceTable: ~Copyable {
 
     private static let ownBytes = 256
 
-    /// The states of a key, all zero where it is new; valid until the next key is added.
+    /// Returns the states of a key, zeroed if the key is new.
+    ///
+    /// The pointer is valid until the next key is added.
     @inline(__always)
     mutating func states(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64> {
         guard let longKey = unsafe longKey else { return unsafe self.short.payload(of: key, hash: key.hash) }
         return unsafe self.longStates(of: key, longKey)
     }
 
-    /// Whether states of other keys may move when one is added.
+    /// Returns whether adding a key may move the states of other keys.
     @inline(__always)
     func mayMoveStates(forLongKey isLong: Bool) -> Bool {
         isLong ? self.long.isAboutToGrow : self.short.isAboutToGrow
@@ -88,32 +96,32 @@ struct SliceTable: ~Copyable {
         return unsafe words + 3
     }
 
-    /// The states of a key that is there.
+    /// Returns the states of a key, or nil if it is absent.
     func existingStates(of key: KeyWords, longKey: UnsafeRawPointer?) -> UnsafeMutablePointer<UInt64>? {
         guard let longKey = unsafe longKey else { return unsafe self.short.existingPayload(of: key) }
         return unsafe self.long.existingPayload(of: key, longKey: longKey)
     }
 
-    /// Makes room for so many more keys, so that it needn't grow towards them.
+    /// Reserves capacity for additional short and long keys.
     mutating func reserve(short: Int, long: Int) {
         if short > 0 { self.short.reserve(short) }
         if long > 0 { self.long.reserve(long) }
     }
 
-    /// Bytes that the slots of so many keys take.
+    /// Returns the size in bytes of the slots for `count` keys.
     static func bytes(forKeys count: Int, of layout: WindowLayout) -> Int {
         let slotBytes = 16 + 8 * layout.wordCount
         return KeyTable.denseSlotCount(forKeys: count, least: Self.slotCountInitial) * slotBytes
     }
 
-    /// Calls `body` with every key; the payload is its states.
+    /// Calls `body` with every key and its states.
     func forEachRow<Failure: Error>(_ body: (KeyedRow) throws(Failure) -> Void) throws(Failure) {
         try Aggregation.forEachRow(short: self.short, long: self.long, body)
     }
 
-    // MARK: Taking values
+    // MARK: Adding values
 
-    /// Takes the value of one column of a record.
+    /// Adds the value of one column of a record.
     mutating func add(
         _ value: Value,
         _ encoding: Bytes?,
@@ -154,7 +162,7 @@ struct SliceTable: ~Copyable {
         column.aggregate.skipsNil && value.rawTag == Value.Tag.nil.rawValue
     }
 
-    /// Text of a value that isn't a scalar lies in `encoding`, behind its mark.
+    /// Returns the value with its text pointing into `encoding`, where it follows the tag byte.
     private static func inline(_ value: Value, _ encoding: Bytes?) -> Value {
         guard let encoding, value.isStringOrLongInteger else { return value }
         return Value(value.tag, text: encoding.slice(1, encoding.count))
@@ -175,7 +183,7 @@ struct SliceTable: ~Copyable {
         unsafe self.keepTexts(of: &state.pointee)
     }
 
-    /// - Returns: False, and nothing is done, where the sum doesn't fit.
+    /// Adds an integer, or returns false without changing anything if the sum overflows.
     @inline(__always)
     private static func addInteger(
         _ value: Int64,
@@ -197,7 +205,7 @@ struct SliceTable: ~Copyable {
         return true
     }
 
-    /// Takes what another table or subtask aggregated, text copied.
+    /// Merges a state that another table or subtask aggregated, copying any text.
     mutating func mergeWide(
         _ other: AggregateState,
         into words: UnsafeMutablePointer<UInt64>,
@@ -208,7 +216,7 @@ struct SliceTable: ~Copyable {
         unsafe self.keepTexts(of: &state.pointee)
     }
 
-    /// The full state of a number, made of the integers so far where there was none.
+    /// Returns the full state of a number column, creating it from the compact integer state if necessary.
     private mutating func wideState(
         of words: UnsafeMutablePointer<UInt64>,
         _ column: WindowLayout.Column
@@ -224,7 +232,7 @@ struct SliceTable: ~Copyable {
         unsafe UnsafeMutablePointer(bitPattern: UInt(words[2]))
     }
 
-    /// What the integers of a number state come to.
+    /// Converts a compact integer state to a full state.
     private static func narrowState(
         _ words: UnsafePointer<UInt64>,
         _ column: WindowLayout.Column
@@ -240,12 +248,14 @@ struct SliceTable: ~Copyable {
         return state
     }
 
-    /// A number's state, whichever way it is held; text in it stays the table's.
+    /// Returns a number column's state in either representation.
+    ///
+    /// Any text in it is still owned by the table.
     static func numberState(_ words: UnsafePointer<UInt64>, _ column: WindowLayout.Column) -> AggregateState {
         unsafe Self.wideState(words)?.pointee ?? Self.narrowState(words, column)
     }
 
-    /// Copies text among the extremes that doesn't lie in this table.
+    /// Copies a textual minimum or maximum into this table if it is stored elsewhere.
     private mutating func keepTexts(of state: inout AggregateState) {
         let minimum = self.kept(state.minimumText)
         let maximum = self.kept(state.maximumText)
@@ -267,7 +277,7 @@ struct SliceTable: ~Copyable {
     ) {
         let held = unsafe Int64(bitPattern: words[0])
         if unsafe words[1] != 0 {
-            // Of equal times the first keeps its place as the first, and the last takes it as the last.
+            // Among values with equal times, `first` keeps the earliest arrival and `last` keeps the latest.
             guard takesLast ? time >= held : time < held else { return }
         }
         self.withEncoding(value, encoding) { table, bytes in
@@ -276,8 +286,9 @@ struct SliceTable: ~Copyable {
         }
     }
 
-    /// Keeps the value of an ordered state as its length, the room for it, and its encoding: where that is enough in the
-    /// room of the one before, so that memory doesn't grow with every record.
+    /// Stores the value of an ordered state as its length, capacity and encoding.
+    ///
+    /// The previous value's storage is reused if it is large enough, so that memory does not grow with every record.
     mutating func keep(_ encoding: Bytes, in words: UnsafeMutablePointer<UInt64>) {
         var node = unsafe UnsafeMutableRawPointer(bitPattern: UInt(words[1]))
         if let held = unsafe node, unsafe held.load(fromByteOffset: 4, as: UInt32.self) < encoding.count {
@@ -290,7 +301,7 @@ struct SliceTable: ~Copyable {
         unsafe words[1] = UInt64(UInt(bitPattern: target))
     }
 
-    /// Adds a value behind those of a chain.
+    /// Appends a value to a linked list.
     mutating func append(_ encoding: Bytes, to words: UnsafeMutablePointer<UInt64>) {
         let node = unsafe self.store.reserve(16 + encoding.count)
         unsafe node.storeBytes(of: 0, as: UInt64.self)
@@ -329,7 +340,7 @@ struct SliceTable: ~Copyable {
         unsafe ValueSketch.add(hash, to: self.sketch(words))
     }
 
-    /// The registers of a sketch, made where there were none.
+    /// Returns the registers of a sketch, allocating them if necessary.
     mutating func sketch(_ words: UnsafeMutablePointer<UInt64>) -> UnsafeMutablePointer<UInt8> {
         if let registers = unsafe UnsafeMutablePointer<UInt8>(bitPattern: UInt(words[0])) { return unsafe registers }
         let room = unsafe self.store.reserve(ValueSketch.registerCount, alignment: ByteStore.lineBytes)
@@ -346,7 +357,7 @@ struct SliceTable: ~Copyable {
     ) {
         if let encoding { return body(&self, encoding) }
         var buffer = ByteBuffer(capacity: 16)
-        // Only scalars come without an encoding: the encoder refuses none of them.
+        // Only scalars have no encoding yet, and encoding a scalar cannot fail.
         try? ValueCodec.encode(value, into: &buffer)
         body(&self, buffer.bytes)
     }
@@ -361,14 +372,14 @@ struct SliceTable: ~Copyable {
         if let encoding {
             Self.appendKey(value, encoding, to: &buffer)
         } else {
-            // Only scalars come without an encoding: the encoder refuses none of them.
+            // Only scalars have no encoding yet, and encoding a scalar cannot fail.
             try? ValueCodec.encodeKey(value, into: &buffer)
         }
         let bytes = buffer.bytes
         body(unsafe KeyWords(bytes.start, count: bytes.count, isText: false), bytes)
     }
 
-    /// Appends the canonical form of an encoded value: equal values have equal bytes.
+    /// Appends the canonical form of an encoded value, in which equal values have equal bytes.
     private static func appendKey(_ value: Value, _ encoding: Bytes, to buffer: inout ByteBuffer) {
         guard value.has(.list) || value.has(.map) || value.has(.set) else { return buffer.append(encoding) }
         var arena = Arena(limitBytes: 64 << 20)
@@ -376,7 +387,7 @@ struct SliceTable: ~Copyable {
             let collection = try ValueCodec.decode(encoding, in: &arena, text: .borrowed)
             try ValueCodec.encodeKey(collection, into: &buffer)
         } catch {
-            // Too large to be sorted: it is equal to what has the same bytes.
+            // The value is too large to sort, so it is compared by its bytes as they are.
             buffer.removeAll()
             buffer.append(encoding)
         }
@@ -384,7 +395,7 @@ struct SliceTable: ~Copyable {
 }
 
 extension KeyTable {
-    /// The payload of a short key that is there.
+    /// Returns the payload of a short key, or nil if it is absent.
     func existingPayload(of key: KeyWords) -> UnsafeMutablePointer<UInt64>? {
         var index = key.hash & self.mask
         while true {
@@ -395,7 +406,7 @@ extension KeyTable {
         }
     }
 
-    /// The payload of a long key that is there.
+    /// Returns the payload of a long key, or nil if it is absent.
     func existingPayload(of key: KeyWords, longKey: UnsafeRawPointer) -> UnsafeMutablePointer<UInt64>? {
         var index = key.hash & self.mask
         while true {

@@ -1,30 +1,35 @@
 internal import WireFormat
 
-/// What the keys of a layer of a slice have got, on disk.
+/// A layer of a slice that has been spilled to disk.
 ///
-/// Its rows are dealt by hash to partitions that are read one by one: what a window holds of one of them is put together in
-/// a table that takes a small part of what all its keys would. This is the partitioning of a hybrid hash join (DeWitt et
-/// al., "Implementation Techniques for Main Memory Database Systems", 1984), with states merged where rows are joined there.
+/// Its rows are hash-partitioned, and the partitions are read one at a time. A window is merged one partition at a
+/// time, in a table that needs only a fraction of the memory for all keys. This is the partitioning of a hybrid hash
+/// join (DeWitt et al., "Implementation Techniques for Main Memory Database Systems", 1984), with states merged instead
+/// of rows joined.
 struct SpilledTable: Sendable {
     let keyCount: Int
 
-    /// Bytes on disk.
+    /// The size on disk in bytes.
     let storedBytes: Int64
 
-    /// By partition; nil where no key is in it.
+    /// The run of each partition, or nil if the partition is empty.
     private let runs: [SortedRun?]
 
-    /// State may be so many times larger than what fits in memory before a partition of a window doesn't fit.
+    /// The number of partitions.
+    ///
+    /// State can exceed memory by this factor before one partition of a window does not fit.
     static let partitionCount = 64
 
-    /// Neither the bits that choose slots of tables nor those that choose subtasks: keys of one partition would crowd.
+    /// Returns the partition of a hash.
+    ///
+    /// It uses bits that select neither table slots nor subtasks, to avoid clustering.
     @inline(__always)
     private static func partition(_ hash: UInt64) -> Int { Int(hash &>> 32) & (Self.partitionCount - 1) }
 
-    /// Rows are in no order.
+    /// A trivial routing, since the rows are unordered.
     private static let routing = Routing(keyGroupCount: 1, partitionCount: 1, subtaskCount: 1)
 
-    /// Writes a table.
+    /// Writes a table to disk.
     init(_ table: borrowing SliceTable, to store: any SpillStore) throws(SpillError) {
         let partitions = (0..<Self.partitionCount).map { _ in SpilledPartitionWriter() }
         var buffer = ByteBuffer(capacity: 4_096)
@@ -43,7 +48,9 @@ struct SpilledTable: Sendable {
 
     func hasKeys(inPartition partition: Int) -> Bool { self.runs[partition] != nil }
 
-    /// Calls `body` with each row of a partition: a key and its encoded states, good until it returns.
+    /// Calls `body` with the key and encoded states of each row in a partition.
+    ///
+    /// They are valid only during the call.
     func forEachRow<Failure: Error>(
         ofPartition partition: Int,
         _ body: (KeyedRow, Bytes) throws(Failure) -> Void
@@ -70,7 +77,9 @@ struct SpilledTable: Sendable {
         }
     }
 
-    /// Merges the states of one key into a table, where it is here; reads its whole partition.
+    /// Merges the states of one key, if present, into a table.
+    ///
+    /// This reads the key's entire partition.
     func merge(
         _ key: KeyWords,
         longKey: UnsafeRawPointer?,
@@ -106,7 +115,7 @@ extension KeyedRow {
     }
 }
 
-/// The rows of one partition, on their way to disk.
+/// A writer for the rows of one partition.
 private final class SpilledPartitionWriter {
     private var writer: SortedRunWriter?
 
@@ -121,7 +130,7 @@ private final class SpilledPartitionWriter {
     }
 }
 
-/// A layer of a slice that lies on disk, for whoever writes a checkpoint.
+/// A spilled layer of a slice, for the checkpoint writer.
 struct FrozenSpilledSlice: FrozenState {
     let start: Int64
     let table: SpilledTable

@@ -1,18 +1,18 @@
 internal import Glibc
 
-/// HyperLogLog: how many distinct values there are, within 1.6 % as a rule (one standard error), in 4 KiB a key.
+/// A HyperLogLog sketch that estimates distinct counts with a standard error of 1.6 %, using 4 KiB per key.
 ///
 /// Source: Flajolet et al., "HyperLogLog: the analysis of a near-optimal cardinality estimation algorithm", 2007, with
 /// linear counting for small numbers.
 enum ValueSketch {
-    /// Bits of a hash that choose a register.
+    /// The number of hash bits that select a register.
     private static let indexBits: UInt64 = 12
     static let registerCount = 1 << 12
 
-    /// The largest that a register can be.
+    /// The maximum value of a register.
     static let rankMaximum = UInt8(64 - indexBits) + 1
 
-    /// A hash all of whose bits depend on all of the value's.
+    /// Returns a hash in which every bit depends on the entire value.
     static func hash(_ key: KeyWords, _ bytes: Bytes) -> UInt64 {
         let hash = KeyWords.mix(key.hash ^ 0xA076_1D64_78BD_642F, 0xE703_7ED1_A0B4_28DB)
         return hash ^ hash >> 32
@@ -40,7 +40,7 @@ enum ValueSketch {
         }
         let raw = 0.7213 / (1 + 1.079 / count) * count * count / sum
         if raw <= 2.5 * count, zeroCount > 0 { return Int64((count * log(count / Double(zeroCount))).rounded()) }
-        // Full registers estimate more than fits.
+        // Saturated registers give an estimate that would overflow.
         return Int64(min(raw.rounded(), Double(1 << 62)))
     }
 }

@@ -1,11 +1,11 @@
-/// What waits while memory is being fetched for it that lies anywhere in a table which is larger than a cache.
+/// A small queue of entries that wait while their memory is prefetched from a table larger than the CPU cache.
 @safe
 struct WaitingEntries<Entry>: ~Copyable {
-    /// Made when the first one comes.
+    /// The storage, which is allocated on the first append.
     private var entries: UnsafeMutablePointer<Entry>?
     private(set) var count = 0
 
-    /// As many as a processor fetches at once, and a few more.
+    /// The capacity, which is slightly more than the number of loads that a CPU can have in flight.
     private static var capacity: Int { 32 }
 
     init() {}
@@ -15,7 +15,7 @@ struct WaitingEntries<Entry>: ~Copyable {
         unsafe self.entries?.deallocate()
     }
 
-    /// - Returns: Whether there is no room for another.
+    /// Appends an entry and returns whether the queue is now full.
     @inline(__always)
     mutating func append(_ entry: Entry) -> Bool {
         let entries = unsafe self.entries ?? .allocate(capacity: Self.capacity)
@@ -25,7 +25,7 @@ struct WaitingEntries<Entry>: ~Copyable {
         return self.count == Self.capacity
     }
 
-    /// Calls `body` with each, in the order in which they came, and forgets them.
+    /// Calls `body` with each entry in insertion order and empties the queue.
     @inline(__always)
     mutating func removeAll(_ body: (Entry) -> Void) {
         guard let entries = unsafe self.entries else { return }

@@ -1,15 +1,18 @@
-/// What a ``ColdStates`` wrote since it was last handed over, in the order in which it did: chunks of a ``ProcessSnapshot``, which
-/// lie in its table, so that they go to disk as everything does.
+/// An ordered log of the writes to a ``ColdStates`` since its last snapshot.
+///
+/// The log consists of ``ProcessSnapshot`` chunks that are stored in the same table, so it also resides on disk.
 final class ColdChanges {
     private var writer = ProcessSnapshotWriter(.changes, chunkBytes: ColdChanges.chunkBytes)
     private var chunkCount: UInt64 = 0
 
-    /// Keys that were written or removed, each time they were.
+    /// The number of key writes and deletions, including repeated ones.
     private(set) var keyCount = 0
 
     private static let mark: UInt8 = 4
 
-    /// Each lies in memory until it is full.
+    /// The chunk size.
+    ///
+    /// Each chunk stays in memory until it is full.
     private static let chunkBytes = 128 << 10
 
     func append(_ key: StateKey, _ state: StoredState?, _ times: [Int64], to table: any ColdTable) {
@@ -30,7 +33,7 @@ final class ColdChanges {
         self.chunkCount += 1
     }
 
-    /// The key of a chunk, or of what is behind the last.
+    /// Returns the table key for a chunk number.
     private static func key(_ number: UInt64) -> [UInt8] {
         [self.mark] + (0..<8).reversed().map { UInt8(truncatingIfNeeded: number >> (8 * UInt64($0))) }
     }
@@ -41,9 +44,9 @@ final class ColdChanges {
         body(key.bytes)
     }
 
-    /// Hands it over; nothing may be added any more.
+    /// Freezes the log for a checkpoint, after which nothing may be added.
     ///
-    /// `commit` writes what the table has gathered.
+    /// `commit` flushes the table's pending writes.
     func freeze(_ table: any ColdTable, commit: () throws(SpillError) -> Void) throws(SpillError) -> any FrozenState {
         self.writer.end { self.put($0, into: table) }
         try commit()
@@ -51,13 +54,13 @@ final class ColdChanges {
         return FrozenChunks(snapshot: try table.makeSnapshot(), range: range)
     }
 
-    /// Removes its chunks when all that the table gathers is committed.
+    /// Deletes the log's chunks, which takes effect at the table's next commit.
     func removeAll(from table: any ColdTable) {
         for number in 0..<self.chunkCount { Self.withKey(number) { table.remove($0) } }
     }
 }
 
-/// Chunks that lie in a table as it was once.
+/// The chunks of a change log in a snapshot of a table.
 private struct FrozenChunks: FrozenState {
     let snapshot: any ColdSnapshot
     let range: ColdRange

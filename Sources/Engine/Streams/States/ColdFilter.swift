@@ -1,9 +1,10 @@
-/// Knows of most keys that they aren't on disk, in a fixed number of bytes: the more keys there are, the less it knows.
+/// A fixed-size Bloom filter that rules out most keys that are not on disk.
 ///
-/// Keys are never taken out: where they come and go it knows less and less, and the table's own filters are left.
+/// Its false positive rate rises with the number of keys. Keys are never removed, so with high key turnover it degrades
+/// until only the table's own filters remain effective.
 ///
-/// Source: the blocked filter of Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters", 2007: all bits
-/// of a key lie in one line of the cache.
+/// Source: the blocked filter of Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters", 2007,
+/// in which all bits of a key are in one cache line.
 @safe
 struct ColdFilter: ~Copyable {
     private let words: UnsafeMutablePointer<UInt64>
@@ -11,10 +12,12 @@ struct ColdFilter: ~Copyable {
 
     private static let wordsPerLine = 8
 
-    /// Bits that a key sets in its line: each takes nine bits of the hash.
+    /// The number of bits that a key sets in its cache line.
+    ///
+    /// Each is selected by nine bits of the hash.
     private static let bitCount = 4
 
-    /// `bytes`: What it takes, in whole lines; one at least.
+    /// Creates a filter of `bytes` bytes, rounded down to whole cache lines but at least one.
     init(bytes: Int) {
         let lineCount = max(bytes / (Self.wordsPerLine * MemoryLayout<UInt64>.stride), 1)
         self.lineCount = UInt64(lineCount)
@@ -26,7 +29,7 @@ struct ColdFilter: ~Copyable {
 
     var bytes: Int { Int(self.lineCount) * Self.wordsPerLine * MemoryLayout<UInt64>.stride }
 
-    /// Keys of a subtask have bits of their hash in common, but not of this.
+    /// Rehashes a key's hash, because the keys of one subtask have some hash bits in common.
     private static func spread(_ hash: UInt64) -> UInt64 {
         KeyWords.mix(hash ^ 0xA076_1D64_78BD_642F, 0xE703_7ED1_A0B4_28DB)
     }
@@ -35,7 +38,7 @@ struct ColdFilter: ~Copyable {
         Int(spread.multipliedFullWidth(by: self.lineCount).high) * Self.wordsPerLine
     }
 
-    /// Which word of the line, and which bit of it.
+    /// Returns the word within the cache line and the bit mask for one of a key's bits.
     private static func place(_ spread: UInt64, _ number: Int) -> (word: Int, bit: UInt64) {
         let bits = spread &>> UInt64(9 * number)
         return (Int(bits & 7), 1 &<< (bits &>> 3 & 63))
@@ -50,7 +53,7 @@ struct ColdFilter: ~Copyable {
         }
     }
 
-    /// Whether a key with this hash may have been inserted.
+    /// Returns whether a key with this hash may have been inserted.
     func mayContain(_ hash: UInt64) -> Bool {
         let spread = Self.spread(hash)
         let line = self.line(spread)

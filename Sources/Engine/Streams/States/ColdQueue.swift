@@ -1,10 +1,10 @@
-/// What is due when, on disk: times, each with the key that it belongs to.
+/// An on-disk priority queue of keys, ordered by due time.
 ///
-/// In the table the key of an entry is its mark, and time and serial big-endian, so that the earliest comes first; the value
-/// is what ``ColdKey`` makes of the key. Some entries are read ahead. What was removed is never looked for again: a table
-/// would otherwise come by everything that was ever removed.
+/// An entry's table key is the queue's mark followed by the big-endian time and serial number, so that the earliest
+/// entry sorts first. Its value is the ``ColdKey`` encoding of the key. Some entries are read ahead. Scans start after
+/// the entries that were removed, because they would otherwise have to skip every deleted entry.
 struct ColdQueue: ~Copyable {
-    /// A time and the serial of the key's entry: of equal times the key that came first.
+    /// The sort key of an entry: its time, with ties broken by the key's serial number, so that older keys come first.
     struct Place: Comparable {
         let time: Int64
         let serial: Int64
@@ -14,38 +14,40 @@ struct ColdQueue: ~Copyable {
 
     private struct Item {
         let place: Place
-        /// Where its key is in ``keys``.
+        /// The offset of the entry's key in ``keys``.
         let start: Int
         let end: Int
     }
 
     private let mark: UInt8
 
-    /// No entry lies before it.
+    /// A lower bound on the position of all entries.
     private var start = Place(time: .min, serial: 0)
 
-    /// No entry is earlier.
+    /// A lower bound on the time of all entries.
     private var earliest = Int64.max
 
-    /// The next entries, of which so many are done.
+    /// The entries that were read ahead.
+    ///
+    /// The first `doneCount` of them have been removed.
     private var ahead: [Item] = []
     private var doneCount = 0
     private var keys = ByteBuffer()
     private var buffer = ByteBuffer()
 
-    /// Entries that are read at once.
+    /// The number of entries that are read ahead at a time.
     private static let aheadCount = 256
 
     init(mark: UInt8) {
         self.mark = mark
     }
 
-    /// Whether nothing can be due.
+    /// Returns true if it is certain that no entry is due by a time.
     func isEmpty(upTo time: Int64) -> Bool { self.earliest > time }
 
     private func bytes(of place: Place) -> [UInt8] {
         var bytes = [self.mark]
-        // The order of signed numbers as that of bytes.
+        // Flipping the sign bit makes signed numbers sort correctly as bytes.
         for number in [UInt64(bitPattern: place.time) ^ 1 << 63, UInt64(bitPattern: place.serial)] {
             for shift in stride(from: UInt64(56), through: 0, by: -8) {
                 bytes.append(UInt8(truncatingIfNeeded: number >> shift))
@@ -62,12 +64,14 @@ struct ColdQueue: ~Copyable {
         body(self.buffer.bytes)
     }
 
-    /// Adds an entry, when the table commits; one that is there stays.
+    /// Adds an entry, which takes effect at the table's next commit.
+    ///
+    /// Adding an existing entry has no effect.
     mutating func add(_ place: Place, of key: Bytes, to table: any ColdTable) {
         self.withKey(of: place) { table.put($0, key) }
         if place < self.start { self.start = place }
         self.earliest = min(self.earliest, place.time)
-        // It belongs among those that were read.
+        // The new entry falls within the read-ahead range, which is therefore stale.
         if let last = self.ahead.last, place <= last.place { self.forgetAhead() }
     }
 
@@ -76,7 +80,9 @@ struct ColdQueue: ~Copyable {
         self.doneCount = 0
     }
 
-    /// The earliest entry up to a time; commits what the table has gathered where it reads.
+    /// Returns the earliest entry that is due by a time.
+    ///
+    /// If it has to read, it first commits the table's pending writes.
     mutating func first(upTo time: Int64, of table: any ColdTable) throws(SpillError) -> Place? {
         if self.doneCount == self.ahead.count, self.earliest <= time { try self.readAhead(of: table) }
         guard self.doneCount < self.ahead.count else { return nil }
@@ -106,10 +112,10 @@ struct ColdQueue: ~Copyable {
         return Place(time: Int64(bitPattern: time), serial: Int64(bitPattern: serial))
     }
 
-    /// What was added as the key of the entry that ``first(upTo:of:)`` answered: good until it is called again.
+    /// The key of the entry that ``first(upTo:of:)`` returned, which is valid until that method is called again.
     var firstKey: Bytes { self.keys.slice(self.ahead[self.doneCount].start, self.ahead[self.doneCount].end) }
 
-    /// Removes that entry.
+    /// Removes the entry that ``first(upTo:of:)`` returned.
     mutating func removeFirst(from table: any ColdTable) {
         let place = self.ahead[self.doneCount].place
         self.withKey(of: place) { table.remove($0) }

@@ -1,16 +1,16 @@
-/// The lower tier of a ``TieredStateStore``: what is kept of keys, in a table on disk.
+/// The lower tier of a ``TieredStateStore``, which stores keyed state and timers in a table on disk.
 ///
-/// | key of the table             | value                                                                               |
+/// | table key                    | value                                                                               |
 /// | ---------------------------- | ----------------------------------------------------------------------------------- |
-/// | 1, ``ColdKey``               | i64 serial; u8 flags: 1 has a state, 2 is in the queue of expiries, 4 has timers;     |
-/// |                              | i64 when the state was written; u32 number of timers, i64 each; the state            |
-/// | 2, time of the first timer   | ``ColdKey``; see ``ColdQueue``                                                        |
-/// | 3, time it was written       | the same, of states that may be dropped                                              |
-/// | 4, number                    | a chunk of ``ColdChanges``                                                            |
+/// | 1, ``ColdKey``               | i64 serial; u8 flags: 1 has a state, 2 is in the expiry queue, 4 has timers;        |
+/// |                              | i64 write time of the state; u32 number of timers, i64 each; the state              |
+/// | 2, time of the first timer   | ``ColdKey``; see ``ColdQueue``                                                      |
+/// | 3, write time                | ``ColdKey``, for states that can expire                                             |
+/// | 4, number                    | a chunk of ``ColdChanges``                                                          |
 ///
-/// Entries of the queues are looked at when they are due, and only count if the key says the same: whoever changes a key
-/// leaves them where they are. A key with timers has an entry at its first timer, one with a state that expires an entry
-/// when it was written or before that.
+/// Queue entries are not removed when a key changes. Instead, each is checked against the key's record when it is due,
+/// and ignored if it is stale. A key with timers has an entry at the time of its first timer. A key whose state can
+/// expire has an entry at or before its write time.
 final class ColdStates {
     static let keyMark: UInt8 = 1
 
@@ -18,7 +18,7 @@ final class ColdStates {
     var timers = ColdQueue(mark: 2)
     var expiries = ColdQueue(mark: 3)
 
-    /// Keys that have a record.
+    /// The number of keys that have a record.
     private(set) var keyCount = 0
     private(set) var spills = StateSpills()
     private(set) var figures: (memoryBytes: Int, storedBytes: Int64) = (0, 0)
@@ -26,25 +26,27 @@ final class ColdStates {
     private let expires: Bool
     private var filter: ColdFilter
 
-    /// What has been written since it was last handed over; nil where nobody asks.
+    /// The writes since the last snapshot, or nil if changes are not being tracked.
     private var changes: ColdChanges?
     private var key = ByteBuffer()
     private var value = ByteBuffer()
 
-    /// Bytes that are gathered before they are written.
+    /// The number of bytes that are batched before a commit.
     private static let batchBytes = 1 << 20
 
-    /// What buffers keep of a large state.
+    /// The buffer capacity that is retained after a large state.
     private static let bufferBytesLimit = 1 << 20
 
-    /// `filterBytes`: Of memory for knowing which keys have no record.
+    /// Creates the tier.
+    ///
+    /// `filterBytes` is the size of the Bloom filter that rules out keys without a record.
     init(_ table: any ColdTable, expires: Bool, filterBytes: Int) {
         self.table = table
         self.expires = expires
         self.filter = ColdFilter(bytes: filterBytes)
     }
 
-    /// Bytes that it takes in memory.
+    /// The memory use in bytes.
     var memoryBytes: Int { self.figures.memoryBytes + self.filter.bytes }
 
     private func setKey(_ key: StateKey) {
@@ -55,7 +57,7 @@ final class ColdStates {
 
     // MARK: Reading
 
-    /// What is kept of a key: good until the next call.
+    /// Returns the record of a key, which is valid until the next call.
     func record(of key: StateKey) throws(SpillError) -> ColdRecord? {
         guard self.filter.mayContain(key.words.hash) else { return nil }
         self.setKey(key)
@@ -66,9 +68,9 @@ final class ColdStates {
 
     // MARK: Writing
 
-    /// Puts an entry of the upper tier into the next batch, where it has changed.
+    /// Adds an entry of the upper tier to the next write batch if it has changed.
     ///
-    /// - Returns: Whether it has an entry in the queue of expiries then.
+    /// - Returns: Whether the key is now in the expiry queue.
     func put(_ number: Int, of upper: borrowing MemoryStateStore) throws(SpillError) -> Bool {
         let entry = upper.entries[number]
         guard entry.isChanged else { return entry.isExpiryStored }
@@ -95,7 +97,7 @@ final class ColdStates {
         return isQueued
     }
 
-    /// Replaces what is kept of a key that isn't in the upper tier.
+    /// Replaces the record of a key that is not in the upper tier.
     func put(_ record: ColdRecord, of key: StateKey) {
         self.setKey(key)
         self.value.removeAll(capacityLimit: Self.bufferBytesLimit)
@@ -126,7 +128,7 @@ final class ColdStates {
         try self.table.commit()
     }
 
-    /// A round of keys was put away.
+    /// Commits the writes at the end of a round of evictions.
     func endRound() throws(SpillError) {
         if let count = self.changes?.keyCount, count > self.mostChanges {
             self.changes?.removeAll(from: self.table)
@@ -139,20 +141,20 @@ final class ColdStates {
 
     // MARK: Checkpoints
 
-    /// Keys beyond which everything is as good as what has changed.
+    /// The number of changes above which a full snapshot is as cheap as an incremental one.
     private var mostChanges: Int { max(self.keyCount / 2, Self.changesAllowed) }
     private static let changesAllowed = 1_024
 
-    /// Notes from now on what is written.
+    /// Starts tracking changes from this point.
     func noteChanges() throws(SpillError) {
         self.changes?.removeAll(from: self.table)
         self.changes = ColdChanges()
         try self.commit()
     }
 
-    /// Hands over what was written since anything was last handed over.
+    /// Returns the changes since the last snapshot.
     ///
-    /// - Returns: Nil where nobody noted it, or it is too much.
+    /// - Returns: Nil if changes were not tracked or there were too many.
     func freezeChanges() throws(SpillError) -> FrozenChanges? {
         guard let changes = self.changes else { return nil }
         let content = try changes.freeze(self.table) { () throws(SpillError) in try self.commit() }
@@ -161,14 +163,14 @@ final class ColdStates {
     }
 }
 
-/// How the table calls a key: u8 1 where it is text, and its bytes.
+/// The encoding of a key in the table: one byte that is 1 for text and 0 otherwise, followed by the key's bytes.
 enum ColdKey {
     static func append(_ key: StateKey, to buffer: inout ByteBuffer) {
         buffer.append(key.words.isText ? 1 : 0)
         key.appendBytes(to: &buffer)
     }
 
-    /// The key that has these bytes, which it points at.
+    /// Decodes a key, which points into `bytes`.
     static func key(_ bytes: Bytes) throws(SpillError) -> StateKey {
         guard bytes.count > 0, bytes[0] <= 1 else { throw .unreadableState("a key has an impossible mark") }
         let start = unsafe UnsafeRawPointer(bytes.start + 1)
@@ -177,7 +179,7 @@ enum ColdKey {
     }
 }
 
-/// What is kept of a key in a table on disk.
+/// The on-disk record of a key's state and timers.
 struct ColdRecord {
     let serial: Int64
     let state: StoredState?
@@ -242,7 +244,7 @@ extension SpillError {
     }
 }
 
-/// States and timers on disk as they were once, for whoever writes a checkpoint.
+/// A snapshot of the states and timers on disk, for the checkpoint writer.
 struct FrozenKeys: FrozenState {
     let snapshot: any ColdSnapshot
 

@@ -1,43 +1,45 @@
-/// Where keyed stages put the states and timers that don't fit in their memory.
+/// The disk storage in which keyed stages put states and timers that do not fit in memory.
 package protocol ColdTier: Sendable {
-    /// Makes an empty table on disk, which goes away with the last that refers to it, and with the process.
+    /// Creates an empty table on disk, which is deleted when its last reference is released or the process exits.
     ///
-    /// `memoryBytes`: What it takes of memory at most, for what it hasn't written yet and what it has read, and a little more.
+    /// `memoryBytes` is the approximate memory limit for its write buffer and read cache, which it may slightly exceed.
     func makeTable(memoryBytes: Int) throws(SpillError) -> any ColdTable
 }
 
-/// Values by key on disk, in the order of the bytes of keys.
+/// An on-disk key-value table, ordered by the bytes of the keys.
 ///
-/// Isolation: one thread at a time, but for what ``makeSnapshot()`` answers.
+/// Isolation: one thread at a time, except for the snapshots that ``makeSnapshot()`` returns.
 package protocol ColdTable: AnyObject, Sendable {
-    /// Appends the value of a key; what wasn't committed yet doesn't count.
+    /// Appends the value of a key to `value`.
     ///
-    /// - Returns: False where there is none.
+    /// Uncommitted writes are not visible.
+    ///
+    /// - Returns: False if the key is absent.
     func read(_ key: Bytes, into value: inout ByteBuffer) throws(SpillError) -> Bool
 
-    /// Replaces the value of a key when all that is gathered is committed.
+    /// Sets the value of a key, which takes effect at the next commit.
     func put(_ key: Bytes, _ value: Bytes)
 
-    /// Removes a key, which may be none, when all that is gathered is committed.
+    /// Deletes a key if it exists, which takes effect at the next commit.
     func remove(_ key: Bytes)
 
-    /// Writes what was gathered, all of it or nothing.
+    /// Commits the pending writes atomically.
     func commit() throws(SpillError)
 
-    /// Bytes that are gathered.
+    /// The size of the pending writes in bytes.
     var gatheredBytes: Int { get }
 
-    /// Begins to read at a key, up to another and without it.
+    /// Returns a cursor over a range of keys.
     func makeCursor(_ range: ColdRange) throws(SpillError) -> any ColdCursor
 
-    /// What is committed now, whatever happens to the table; any thread may read it.
+    /// Returns an immutable snapshot of the committed data, which any thread may read.
     func makeSnapshot() throws(SpillError) -> any ColdSnapshot
 
-    /// Bytes that it takes in memory and on disk.
+    /// The table's size in memory and on disk, in bytes.
     var figures: (memoryBytes: Int, storedBytes: Int64) { get }
 }
 
-/// Keys from one up to another and without it.
+/// A range of keys that includes `first` and excludes `end`.
 package struct ColdRange {
     package var first: [UInt8]
     package var end: [UInt8]
@@ -48,19 +50,21 @@ package struct ColdRange {
     }
 }
 
-/// A table as it was once.
+/// A point-in-time snapshot of a table.
 package protocol ColdSnapshot: AnyObject, Sendable {
-    /// Begins to read at a key, up to another and without it; meant for reading much.
+    /// Returns a cursor over a range of keys, intended for large scans.
     func makeCursor(_ range: ColdRange) throws(SpillError) -> any ColdCursor
 }
 
-/// Reads keys in their order.
+/// A cursor that reads keys in order.
 ///
-/// Isolation: one thread, which doesn't change the table meanwhile if it isn't a snapshot that is read.
+/// Isolation: one thread, which must not modify the table meanwhile unless the cursor reads a snapshot.
 package protocol ColdCursor: AnyObject {
     var isAtEnd: Bool { get }
 
-    /// The key where it is, and its value: good until it moves on.
+    /// The current key.
+    ///
+    /// It and `value` are valid until the cursor advances.
     var key: Bytes { get }
     var value: Bytes { get }
 

@@ -1,11 +1,11 @@
 internal import CKernels
 
-/// Finds numbers by the hash of what they stand for: open addressing, from which numbers can be removed again.
+/// An open-addressing hash index that maps hashes to entry numbers and supports removal.
 @safe
 struct KeyIndex: ~Copyable {
     private struct Slot: BitwiseCopyable {
         var hash: UInt64
-        /// Plus one; 0: free.
+        /// The entry number plus one, or 0 if the slot is empty.
         var number: UInt64
     }
 
@@ -15,10 +15,10 @@ struct KeyIndex: ~Copyable {
 
     private static let slotCountInitial = 64
 
-    /// What one number takes at most.
+    /// The maximum number of bytes used per entry.
     static let bytesPerNumber = MemoryLayout<Slot>.stride * 8 / 3
 
-    /// Has room for so many numbers before it grows.
+    /// Creates an index that can hold `room` entries without growing.
     init(room: Int = 0) {
         self.slotCount = Self.slotCountInitial
         while (room + 1) * 4 > self.slotCount * 3 { self.slotCount *= 2 }
@@ -39,10 +39,10 @@ struct KeyIndex: ~Copyable {
 
     private func next(_ position: Int) -> Int { (position + 1) & (self.slotCount - 1) }
 
-    /// Has the processor fetch the slot that a search for this hash begins at.
+    /// Prefetches the slot at which a search for this hash starts.
     func prefetch(hash: UInt64) { unsafe weir_prefetch(self.slots + self.home(hash)) }
 
-    /// The number with this hash for which `isIt` answers true.
+    /// Returns the entry number with this hash that satisfies the predicate.
     func find(hash: UInt64, where isIt: (Int) -> Bool) -> Int? {
         var position = self.home(hash)
         while true {
@@ -53,10 +53,10 @@ struct KeyIndex: ~Copyable {
         }
     }
 
-    /// Whether the next number makes it grow.
+    /// Whether the next insertion will grow the index.
     var isAboutToGrow: Bool { (self.count + 1) * 4 > self.slotCount * 3 }
 
-    /// Adds a number that isn't there.
+    /// Inserts an entry number, which must not be present.
     mutating func insert(_ number: Int, hash: UInt64) {
         if self.isAboutToGrow { self.grow() }
         self.place(Slot(hash: hash, number: UInt64(number + 1)))
@@ -78,9 +78,9 @@ struct KeyIndex: ~Copyable {
         unsafe old.deallocate()
     }
 
-    /// Removes a number that is there.
+    /// Removes an entry number, which must be present, and shifts the following entries back if possible.
     ///
-    /// Source: Knuth, "The Art of Computer Programming" 3, 6.4, algorithm R: those behind it move up where they may.
+    /// Source: Knuth, "The Art of Computer Programming" 3, 6.4, algorithm R.
     mutating func remove(_ number: Int, hash: UInt64) {
         var hole = self.home(hash)
         while unsafe self.slots[hole].number != UInt64(number + 1) {
@@ -90,7 +90,7 @@ struct KeyIndex: ~Copyable {
         var position = self.next(hole)
         while unsafe self.slots[position].number != 0 {
             let home = self.home(unsafe self.slots[position].hash)
-            // It may move where its home isn't between the hole and itself.
+            // The entry can move unless its home slot is between the hole and its current slot.
             let distance = (position - home) & (self.slotCount - 1)
             if distance >= (position - hole) & (self.slotCount - 1) {
                 unsafe self.slots[hole] = self.slots[position]

@@ -1,24 +1,24 @@
-/// Of which pieces the keys of a store consist in checkpoints: everything as it once was, and what had changed at each later one.
+/// The chain of checkpoint pieces that holds a store's keys: one full snapshot followed by incremental changes.
 struct KeyedPieces {
     private struct Piece {
         var id: PieceID
         let keyCount: Int
         let isWhole: Bool
 
-        /// Nil: a complete checkpoint holds it.
+        /// The data to write, or nil if a completed checkpoint already contains it.
         var content: (any FrozenState)?
     }
 
-    /// What every piece is called.
+    /// The name of every piece.
     static let name = "keys"
 
-    /// In the order in which they are restored.
+    /// The pieces, in restore order.
     private var pieces: [Piece] = []
 
-    /// Pieces at most before everything is written anew.
+    /// The maximum number of pieces before a new full snapshot is written.
     private static let chainLimit = 16
 
-    /// The pieces of a checkpoint, those that are new numbered from an index on.
+    /// Returns the pieces for a checkpoint, numbering the new ones from `firstIndex`.
     mutating func freeze<Store: KeyedStateStore & ~Copyable>(
         _ store: inout Store,
         _ checkpoint: Int64,
@@ -37,7 +37,7 @@ struct KeyedPieces {
         }
         var index = firstIndex
         for position in self.pieces.indices where self.pieces[position].content != nil {
-            // What an earlier checkpoint should have held is written again.
+            // Pieces of an earlier checkpoint that did not complete are written again.
             self.pieces[position].id = PieceID(checkpoint: checkpoint, index: index)
             index += 1
         }
@@ -46,7 +46,9 @@ struct KeyedPieces {
         }
     }
 
-    /// Whether another piece isn't one too many, and all of them aren't twice what there is.
+    /// Returns whether the chain can take another incremental piece.
+    ///
+    /// It must be shorter than the limit and contain at most twice as many keys as the store.
     private func takesChanges<Store: KeyedStateStore & ~Copyable>(of store: borrowing Store) -> Bool {
         guard !self.pieces.isEmpty, self.pieces.count < Self.chainLimit else { return false }
         return self.pieces.reduce(0) { $0 + $1.keyCount } <= 2 * store.keyCount
@@ -57,12 +59,12 @@ struct KeyedPieces {
         if isStored {
             for position in self.pieces.indices { self.pieces[position].content = nil }
         } else if self.pieces.contains(where: { $0.isWhole && $0.content != nil }) {
-            // All of it would be kept twice until the next checkpoint.
+            // Keeping the full snapshot would store all data twice until the next checkpoint.
             self.pieces = []
         }
     }
 
-    /// A piece was restored, and those before it.
+    /// Records that a piece and all earlier ones have been restored.
     mutating func noteStored<Store: KeyedStateStore & ~Copyable>(
         _ id: PieceID,
         keyCount: Int,
@@ -72,6 +74,6 @@ struct KeyedPieces {
         self.pieces.append(Piece(id: id, keyCount: keyCount, isWhole: self.pieces.isEmpty, content: nil))
     }
 
-    /// Nothing of it belongs together any more: the next checkpoint writes everything.
+    /// Discards the chain, so that the next checkpoint writes a full snapshot.
     mutating func forget() { self.pieces = [] }
 }

@@ -1,81 +1,93 @@
-/// Where the states and timers of keys are kept that programs make.
+/// The storage for the keyed state and timers that programs create.
 ///
-/// A key has at most one state, and any number of timers at different times. Stages are generic over their store: there is
-/// ``MemoryStateStore``, and ``TieredStateStore``, which goes to disk with what doesn't fit in memory.
+/// A key has at most one state and any number of timers at distinct times. Stages are generic over their store, which
+/// is
+/// either ``MemoryStateStore`` or ``TieredStateStore``. The latter spills to disk what does not fit in memory.
 ///
-/// ## Order of calls
-/// ``fetch(_:)`` before anything else about a key, but for one that ``nextTimer(upTo:)`` answered; it holds until
-/// ``relieve()``.
+/// ## Call sequence
+/// Call ``fetch(_:)`` before any other operation on a key, unless ``nextTimer(upTo:)`` returned the key. The key then
+/// stays loaded until ``relieve()`` is called.
 package protocol KeyedStateStore: ~Copyable {
-    /// Makes room at once for so many keys that are about to come, if it has none and they fit in memory.
+    /// Preallocates space for the expected number of keys, if the store is empty and they fit in memory.
     mutating func expect(keyCount: Int)
 
-    /// Has the processor fetch what ``fetch(_:)`` will look at: a key is asked for soon.
+    /// Prefetches into the CPU cache the memory that ``fetch(_:)`` will soon read for a key.
     func prefetch(_ key: StateKey)
 
-    /// Makes ready what is kept of a key: what is asked about it then needs no disk.
+    /// Loads a key's state and timers, so that later operations on it need no disk access.
     mutating func fetch(_ key: StateKey) throws(SpillError)
 
-    /// Puts things away where more is in memory than may be.
+    /// Evicts keys to disk if the store exceeds its memory limit.
     mutating func relieve() throws(SpillError)
 
-    /// The state of a key: valid until the store changes.
+    /// Returns the state of a key, which is valid until the store changes.
     func state(of key: StateKey) -> StoredState?
 
-    /// Replaces the state of a key, which may lie in the store itself.
+    /// Replaces the state of a key.
     ///
-    /// `writtenAt` is the event time that decides when it may be dropped, never earlier than that of the state before.
+    /// `value` may point into the store.
+    ///
+    /// `writtenAt` is the event time from which expiry is measured. It must not be earlier than that of the previous
+    /// state.
     mutating func setState(of key: StateKey, to value: Bytes, writtenAt: Int64)
 
-    /// Puts a value behind the state of a key, which may be none; it lies elsewhere.
+    /// Appends bytes to the state of a key, creating the state if necessary.
+    ///
+    /// `value` must not point into the store.
     mutating func appendState(of key: StateKey, _ value: Bytes, writtenAt: Int64)
 
     mutating func removeState(of key: StateKey)
 
-    /// Sets a timer; one that is set already stays.
+    /// Sets a timer.
+    ///
+    /// Setting an existing timer has no effect.
     mutating func addTimer(at time: Int64, of key: StateKey)
 
-    /// The earliest timer up to a time, which stays set; its key is valid until the store changes.
+    /// Returns the earliest timer that is due by a time, without removing it.
+    ///
+    /// Its key is valid until the store changes.
     mutating func nextTimer(upTo time: Int64) throws(SpillError) -> KeyedTimer?
 
-    /// Removes what ``nextTimer(upTo:)`` answered last; nothing was removed in between.
+    /// Removes the timer that ``nextTimer(upTo:)`` last returned.
+    ///
+    /// Nothing may have been removed in between.
     mutating func removeTimer(_ timer: KeyedTimer)
 
     /// Removes the timer of a key at a time, if it has one.
     mutating func removeTimer(at time: Int64, of key: StateKey)
 
-    /// How many timers a key has.
+    /// Returns the number of timers that a key has.
     func timerCount(of key: StateKey) -> Int
 
-    /// Drops some of the states that were written at a time or before it.
+    /// Drops some of the states that were written at or before a time.
     ///
-    /// - Returns: False when there is none left.
+    /// - Returns: False if no such states remain.
     mutating func dropSome(writtenUpTo time: Int64) throws(SpillError) -> Bool
 
     /// Removes the state and the timers of a key.
     mutating func removeAll(of key: StateKey)
 
-    /// Hands everything over as it is, to be encoded as a ``ProcessSnapshot``, and notes from then on what changes.
+    /// Returns a full snapshot, to be encoded as a ``ProcessSnapshot``, and starts tracking changes.
     mutating func freeze() throws(SpillError) -> any FrozenState
 
-    /// Hands over what has changed since anything was last handed over.
+    /// Returns the changes since the last snapshot.
     ///
-    /// - Returns: Nil where nobody noted it, or most has changed: then everything is to be handed over.
+    /// - Returns: Nil if changes were not tracked or most keys have changed. The caller must then take a full snapshot.
     mutating func freezeChanges() throws(SpillError) -> FrozenChanges?
 
-    /// Checkpoints hold everything as it is: notes from now on what changes.
+    /// Starts tracking changes, given that checkpoints already contain the current contents.
     mutating func noteChanges() throws(SpillError)
 
-    /// Bytes that all of it takes in memory.
+    /// The memory use in bytes.
     var bytes: Int { get }
 
-    /// Bytes that it takes on disk.
+    /// The disk use in bytes.
     var diskBytes: Int64 { get }
 
-    /// What it has written to disk, whether it is still there or not.
+    /// Cumulative statistics on the data written to disk, including data that has since been deleted.
     var spills: StateSpills { get }
 
-    /// Keys that have a state or a timer.
+    /// The number of keys that have a state or a timer.
     var keyCount: Int { get }
 }
 
@@ -88,7 +100,7 @@ extension KeyedStateStore where Self: ~Copyable {
     }
 }
 
-/// A key, where its bytes lie.
+/// A non-owning reference to a key.
 @safe
 package struct StateKey {
     let words: KeyWords
@@ -100,9 +112,9 @@ package struct StateKey {
         unsafe self.longKey = longKey
     }
 
-    /// The key as the language sees it; its text may point at the bytes of this key.
+    /// Returns the key as a FluentAI value, whose text may point into this key's bytes.
     func value(in arena: inout Arena) throws(ValueDecodingError) -> Value {
-        // The payload of the row is never looked at.
+        // The row's payload is never read.
         let payload = unsafe UnsafeRawPointer(bitPattern: 16).unsafelyUnwrapped
         return try unsafe KeyedRow(key: self.words, longKey: self.longKey, payload: payload).value(in: &arena)
     }
@@ -125,7 +137,7 @@ package struct StateKey {
         }
     }
 
-    /// Two words, u32 length and bytes of a long key.
+    /// Appends the key's two words, followed by the u32 length and the bytes of a long key.
     func append(to buffer: inout ByteBuffer) {
         buffer.append(littleEndian: self.words.a)
         buffer.append(littleEndian: self.words.b)
@@ -144,7 +156,7 @@ package struct StateKey {
     }
 }
 
-/// The state of a key, where its bytes lie.
+/// A non-owning reference to the state of a key.
 package struct StoredState {
     let value: Bytes
     let writtenAt: Int64
@@ -154,7 +166,9 @@ package struct StoredState {
 package struct FrozenChanges {
     let content: any FrozenState
 
-    /// Of keys that changed or went, some perhaps several times.
+    /// The number of changed or deleted keys.
+    ///
+    /// A key may be counted more than once.
     let keyCount: Int
 }
 
@@ -162,6 +176,6 @@ package struct FrozenChanges {
 package struct KeyedTimer {
     let key: StateKey
     let time: Int64
-    /// What its store knows it by.
+    /// The store's internal number for the timer's key.
     let number: Int
 }

@@ -1,11 +1,15 @@
-/// What has changed in a ``MemoryStateStore`` since it was last handed over.
+/// The changes to a ``MemoryStateStore`` since its last snapshot.
 ///
-/// Isolation: that of the store that owns it.
+/// Isolation: the same as that of the owning store.
 final class NotedChanges {
-    /// Entries, each once; some aren't live any more.
+    /// The numbers of the changed entries, without duplicates.
+    ///
+    /// Some of them may no longer be live.
     fileprivate var numbers: [Int] = []
 
-    /// Keys that went, which a checkpoint may hold; some have come back.
+    /// The deleted keys that a checkpoint may contain.
+    ///
+    /// Some of them may have been added again.
     fileprivate var removed = ByteBuffer()
     fileprivate var removedCount = 0
 
@@ -13,24 +17,24 @@ final class NotedChanges {
 
     var bytes: Int { self.numbers.capacity * MemoryLayout<Int>.stride + self.removed.count }
 
-    /// Bytes of removed keys that may be kept whatever else there is.
+    /// The number of bytes of deleted keys that may always be kept, regardless of the size of the store.
     fileprivate static let removedBytesAllowed = 1 << 20
 }
 
 extension MemoryStateStore {
-    /// An entry is about to change, or is new.
+    /// Records that an entry is new or about to change.
     mutating func note(_ number: Int) {
         guard self.changes != nil, !self.entries[number].isNoted else { return }
         self.entries[number].isNoted = true
         self.changes?.numbers.append(number)
     }
 
-    /// The key of an entry is about to go.
+    /// Records that the key of an entry is about to be deleted.
     mutating func noteRemoved(_ number: Int) {
         guard self.changes != nil else { return }
         let key = self.key(number)
         self.changes?.noteRemoved(key)
-        // More than all states: what went isn't worth keeping.
+        // Stop tracking once the log of deletions is large compared with the state itself.
         let limit = NotedChanges.removedBytesAllowed + self.heldBytes / 2
         if let bytes = self.changes?.bytes, bytes > limit { self.forgetChanges() }
     }

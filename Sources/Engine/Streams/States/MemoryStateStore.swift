@@ -1,49 +1,47 @@
-/// Keeps states and timers in memory.
+/// An in-memory store of keyed state and timers.
 ///
-/// Keys are entries of a list, which ``KeyIndex`` finds. The timers of a key are chained in the order of their times, and only
-/// the first of them is in the heap of all keys.
-///
-/// It is also the upper tier of a ``TieredStateStore``: then an entry may have a record below, which it goes before.
+/// Keys are entries in an array, indexed by a ``KeyIndex``. Each key's timers form a sorted list, and only the first is
+/// in the global heap. In a ``TieredStateStore``, an entry takes precedence over the key's record on disk.
 @safe
 package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     @safe
     struct Entry {
         let key: KeyWords
-        /// Owned; nil where the key is short.
+        /// The owned bytes of a long key, or nil if the key is short.
         let longKey: UnsafeMutableRawPointer?
-        /// Owned; nil where there is no state.
+        /// The owned bytes of the state, or nil if there is no state.
         var value: UnsafeMutableRawPointer?
         var valueCount: Int32 = 0
         var valueCapacity: Int32 = 0
         var writtenAt: Int64 = 0
-        /// The first and the last timer plus one; 0: none.
+        /// The indices plus one of the first and last timers, or 0 if there are none.
         var firstTimer = 0
         var lastTimer = 0
         var timerCount = 0
-        /// Tells it from others that had its number, and orders keys by when they came.
+        /// A serial number that distinguishes entries that reuse the same index and orders keys by creation.
         var serial: Int64
-        /// That of its record in the tier below; 0: it has none.
+        /// The serial number of the key's record in the lower tier, or 0 if it has none.
         var storedSerial: Int64 = 0
-        /// Whether ``expiries`` knows when it was last written, or before that.
+        /// Whether ``expiries`` has an entry for this key at or before its last write time.
         var isExpiring = false
-        /// Whether the tier below does.
+        /// Whether the lower tier's expiry queue has such an entry.
         var isExpiryStored = false
-        /// Whether its record in the tier below isn't the same.
+        /// Whether the entry differs from its record in the lower tier.
         var isChanged = true
-        /// Whether it was asked for since it was last passed over.
+        /// Whether the entry has been accessed since the eviction scan last passed it.
         var isAsked = false
-        /// Whether it has nothing, and is only here because of its record.
+        /// Whether the entry is a tombstone that only hides its record in the lower tier.
         var isGone = false
         var isLive = true
-        /// Whether it is among the ``NotedChanges``.
+        /// Whether the entry is listed in the ``NotedChanges``.
         var isNoted = false
-        /// Whether a checkpoint may hold its key.
+        /// Whether a checkpoint may contain the key.
         var isHeld = false
     }
 
     struct Timer {
         var time: Int64
-        /// The next of its key plus one.
+        /// The index plus one of the key's next timer.
         var next: Int
     }
 
@@ -55,34 +53,36 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     private(set) var nextSerial: Int64 = 1
     private var goneCount = 0
 
-    /// Entries that have a record in the tier below.
+    /// The number of entries that have a record in the lower tier.
     var storedCount = 0
 
-    /// When the first timer of a key is due.
+    /// A heap of the time of each key's first timer.
     var due = TimerHeap()
 
-    /// When states were written; nil where nobody asks.
+    /// A heap of the write times of states, or nil if states do not expire.
     private(set) var expiries: TimerHeap?
     private(set) var heldBytes = 0
 
-    /// What has changed since it was last handed over; nil where nobody asks.
+    /// The changes since the last snapshot, or nil if changes are not being tracked.
     var changes: NotedChanges?
 
-    /// Where the search for entries to put away goes on.
+    /// The position at which the eviction scan resumes.
     var hand = 0
 
-    /// States that one call of ``dropSome(writtenUpTo:)`` drops at most.
+    /// The maximum number of states that one call of ``dropSome(writtenUpTo:)`` drops.
     static let dropCount = 1_024
 
-    /// What heaps may hold beyond what is needed before they are made anew.
+    /// The additional number of stale entries that a heap may contain before it is rebuilt.
     private static let garbageAllowed = 1_024
 
-    /// - Parameter expires: Whether states are ever dropped for their age.
+    /// Creates an empty store.
+    ///
+    /// `expires` is whether states expire.
     package init(expires: Bool) {
         self.expiries = expires ? TimerHeap() : nil
     }
 
-    /// Takes the place of another, whose keys are older, with room for so many.
+    /// Creates a replacement store that continues the serial numbers, with capacity for `room` keys.
     init(expires: Bool, behind serial: Int64, room: Int) {
         self.init(expires: expires)
         self.nextSerial = serial
@@ -99,7 +99,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
 
     package var keyCount: Int { self.entryCount - self.goneCount }
 
-    /// Keys that have an entry, whatever is in it.
+    /// The number of entries, including tombstones.
     var entryCount: Int { self.entries.count - self.freeEntries.count }
 
     package var bytes: Int {
@@ -113,7 +113,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     package var diskBytes: Int64 { 0 }
     package var spills: StateSpills { StateSpills() }
 
-    /// Bytes that it takes while the next key or timer makes it grow, if that one does.
+    /// The peak memory use in bytes if adding the next key or timer causes a reallocation.
     var bytesSoon: Int {
         var growing = self.index.isAboutToGrow ? 2 * self.index.bytes : 0
         if self.freeEntries.isEmpty, self.entries.count == self.entries.capacity {
@@ -125,7 +125,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         return self.bytes + growing
     }
 
-    /// What the allocator takes for so many bytes: with its header, and in steps.
+    /// Returns the allocator's size for `count` bytes, including its header and rounding.
     private static func allocated(_ count: Int) -> Int { max((count + 8 + 15) & ~15, 32) }
 
     // MARK: Keys
@@ -196,7 +196,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         return number
     }
 
-    /// Forgets a key that has nothing, once nothing is below that would come up instead.
+    /// Removes a key without state or timers, or turns it into a tombstone if it has a record in the lower tier.
     private mutating func removeIfEmpty(_ number: Int) {
         self.entries[number].isChanged = true
         self.note(number)
@@ -211,7 +211,6 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.tidyExpiries()
     }
 
-    /// Forgets an entry and what it has.
     mutating func remove(_ number: Int) {
         self.free(number)
         self.removeTimers(of: number)
@@ -227,7 +226,9 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.freeEntries.append(number)
     }
 
-    /// Its places in the heap of all keys stay until they are due.
+    /// Removes an entry's timers.
+    ///
+    /// Their heap items remain until they are due.
     private mutating func removeTimers(of number: Int) {
         var timer = self.entries[number].firstTimer
         while timer > 0 {
@@ -291,13 +292,12 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.expire(number)
     }
 
-    /// Notes when a state was written.
     mutating func expire(_ number: Int) {
         self.entries[number].isExpiring = true
         self.expiries?.push(time: self.entries[number].writtenAt, number, self.entries[number].serial)
     }
 
-    /// Room for a value, in place where the one before it had as much and not far more.
+    /// Reserves space for a value, reusing the previous allocation if it is large enough and not much too large.
     private mutating func reserve(_ count: Int, of number: Int) {
         let entry = self.entries[number]
         let had = Int(entry.valueCapacity)
@@ -310,7 +310,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.heldBytes += Self.allocated(capacity)
     }
 
-    /// Room for a longer value, of which what is there stays.
+    /// Grows the allocation of a value, preserving its contents.
     private mutating func grow(_ number: Int, to count: Int) {
         let entry = self.entries[number]
         guard unsafe entry.value == nil || Int(entry.valueCapacity) < count else { return }
@@ -366,13 +366,12 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         return true
     }
 
-    /// Drops a state.
     mutating func drop(_ number: Int) {
         self.free(number)
         self.removeIfEmpty(number)
     }
 
-    /// Keys that came and went leave their places in the heap until they are due.
+    /// Rebuilds the expiry heap if deleted keys have left too many stale items in it.
     mutating func tidyExpiries() {
         guard let count = self.expiries?.count, count > 2 * self.entryCount + Self.garbageAllowed else { return }
         var fresh = TimerHeap()
@@ -440,7 +439,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
     }
 
     package mutating func removeTimer(_ timer: KeyedTimer) {
-        // A timer that was set since may be earlier and lie before it.
+        // An earlier timer may have been set since, so this one is not necessarily first.
         var before = 0
         var current = self.entries[timer.number].firstTimer
         while current > 0, self.timers[current - 1].time != timer.time {
@@ -471,7 +470,7 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.find(key).map { self.entries[$0].timerCount } ?? 0
     }
 
-    /// Timers that came before the first one of their key leave its place in the heap.
+    /// Rebuilds the timer heap if changes to first timers have left too many stale items in it.
     mutating func tidyDue() {
         guard self.due.count > 2 * (self.timers.count - self.freeTimers.count) + Self.garbageAllowed else { return }
         var fresh = TimerHeap()
@@ -483,9 +482,9 @@ package struct MemoryStateStore: ~Copyable, KeyedStateStore {
         self.due = fresh
     }
 
-    // MARK: Everything
+    // MARK: Snapshots
 
-    /// The times of an entry's timers, in their order.
+    /// Returns the times of an entry's timers in ascending order.
     func times(_ number: Int) -> [Int64] {
         var times: [Int64] = []
         var next = self.entries[number].firstTimer

@@ -1,18 +1,20 @@
-/// Keeps states and timers in memory, and on disk what doesn't fit there.
+/// A store of keyed state and timers that spills to disk what does not fit in memory.
 ///
-/// While everything fits it is a ``MemoryStateStore`` and no more. The first time it doesn't, all keys move to disk; from then
-/// on memory holds those that were asked for lately, and what became of them goes to disk when others need the room.
+/// While everything fits, it is simply a ``MemoryStateStore``. When the limit is first exceeded, all keys move to disk.
+/// From then on, memory is a write-back cache of the recently used keys.
 package struct TieredStateStore: ~Copyable, KeyedStateStore {
     private var upper: MemoryStateStore
 
-    /// Nil while everything fits in memory.
+    /// The disk tier, or nil while everything fits in memory.
     private var lower: ColdStates?
     private let spill: KeyedSpill?
     private let expires: Bool
 
+    /// Creates an empty store.
+    ///
     /// - Parameters:
-    ///   - expires: Whether states are ever dropped for their age.
-    ///   - spill: Where states go; nil: everything stays in memory.
+    ///   - expires: Whether states expire.
+    ///   - spill: The destination for spilled states, or nil to keep everything in memory.
     package init(expires: Bool, spill: KeyedSpill?) {
         self.upper = MemoryStateStore(expires: expires)
         self.spill = spill
@@ -31,7 +33,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     // MARK: Tiers
 
     package mutating func expect(keyCount: Int) {
-        // The other half is for what the keys have.
+        // The other half of the limit is reserved for states and timers.
         let fits = self.spill.map { keyCount < $0.bytesLimit / 2 / MemoryStateStore.entryBytes } ?? true
         if fits, self.lower == nil { self.upper.expect(keyCount: keyCount) }
     }
@@ -118,7 +120,7 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         return hasMore || !lower.expiries.isEmpty(upTo: time)
     }
 
-    /// Drops the state of a key that was in the queue of expiries, or has it there again where it was written since.
+    /// Drops the state of a key from the expiry queue, or requeues the key if it has been written since.
     private mutating func drop(
         _ key: StateKey,
         _ serial: Int64,
@@ -151,10 +153,10 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
         }
     }
 
-    /// Fetches the key of the first entry in the queue of timers where its timer is due, or else removes the entry.
+    /// Loads the key of the first entry in the timer queue if its timer is due, and otherwise removes the stale entry.
     private mutating func bringUp(_ due: ColdQueue.Place, _ lower: ColdStates) throws(SpillError) {
         let key = try ColdKey.key(lower.timers.firstKey)
-        // A key in memory has no timer so early any more, or it would have been the next one.
+        // A key in memory no longer has a timer this early, or that timer would have been returned as the next one.
         if !self.upper.ask(for: key), let record = try lower.record(of: key), record.serial == due.serial,
             record.times.first == due.time
         {
@@ -164,11 +166,11 @@ package struct TieredStateStore: ~Copyable, KeyedStateStore {
     }
 }
 
-/// Where a keyed stage puts what doesn't fit in its share of memory.
+/// The spill destination and memory limit of a keyed stage.
 package struct KeyedSpill: Sendable {
     let tier: any ColdTier
 
-    /// Bytes that the states and timers of one subtask take in memory.
+    /// The memory limit in bytes for the states and timers of one subtask.
     let bytesLimit: Int
 
     package init(_ tier: any ColdTier, bytesLimit: Int) {
@@ -176,41 +178,43 @@ package struct KeyedSpill: Sendable {
         self.bytesLimit = bytesLimit
     }
 
-    /// Of it for keys that were asked for lately, once others are on disk.
+    /// The share of the limit for caching recently used keys after spilling has started.
     var upperBytes: Int { self.bytesLimit / 8 * 3 }
 
-    /// Of it for the table on disk: an eighth is left for what nobody counts.
+    /// The share of the limit for the on-disk table's buffers.
+    ///
+    /// One eighth of the limit is left for untracked overhead.
     var lowerBytes: Int { self.bytesLimit / 8 * 3 }
 
-    /// Of it for knowing which keys aren't on disk.
+    /// The share of the limit for the Bloom filter.
     var filterBytes: Int { self.bytesLimit / 8 }
 }
 
-/// The upper tier.
+/// The operations for use as the upper tier.
 extension MemoryStateStore {
-    /// Bytes of an entry and of what finds it.
+    /// The size in bytes of an entry and its share of the index.
     fileprivate static var entryBytes: Int { MemoryLayout<Entry>.stride + KeyIndex.bytesPerNumber }
 
-    /// Takes the place of one that was put away, with room for as many entries as these bytes hold.
+    /// Creates a store that replaces a spilled one, with capacity for as many entries as fit in `roomBytes`.
     init(expires: Bool, behind serial: Int64, roomBytes: Int) {
         self.init(expires: expires, behind: serial, room: roomBytes / Self.entryBytes + 1)
     }
 
-    /// Bytes of what is kept, without room that is free.
+    /// The number of bytes in use, excluding spare capacity.
     var usedBytes: Int {
         self.entryCount * Self.entryBytes + self.heldBytes
             + (self.timers.count - self.freeTimers.count) * MemoryLayout<Timer>.stride
             + (self.due.count + (self.expiries?.count ?? 0)) * MemoryLayout<TimerHeap.Timer>.stride
     }
 
-    /// Whether a key has an entry, which then counts as asked for.
+    /// Returns whether a key has an entry, and marks the entry as recently used.
     mutating func ask(for key: StateKey) -> Bool {
         guard let number = self.find(key) else { return false }
         self.entries[number].isAsked = true
         return true
     }
 
-    /// Adds a key as it is kept below.
+    /// Adds a key from its record in the lower tier.
     mutating func add(_ record: ColdRecord, of key: StateKey) {
         let number = self.add(key, serial: record.serial)
         if let state = record.state {
@@ -224,9 +228,9 @@ extension MemoryStateStore {
         self.storedCount += 1
     }
 
-    /// Puts keys away until no more bytes are used than these: those first that weren't asked for since the last round.
+    /// Evicts keys until at most `bytes` are in use, starting with those not accessed since the last scan.
     ///
-    /// Source: Corbató, "A Paging Experiment with the Multics System", 1968, known as CLOCK.
+    /// Source: the CLOCK algorithm of Corbató, "A Paging Experiment with the Multics System", 1968.
     mutating func putAway(to lower: ColdStates, leaving bytes: Int) throws(SpillError) {
         while self.usedBytes > bytes, self.entryCount > 0 {
             if self.hand >= self.entries.count { self.hand = 0 }
@@ -246,7 +250,7 @@ extension MemoryStateStore {
         try lower.endRound()
     }
 
-    /// Writes every entry that has changed, and keeps it.
+    /// Writes every changed entry to the lower tier without evicting it.
     mutating func writeChanges(to lower: ColdStates) throws(SpillError) {
         for number in self.entries.indices where self.entries[number].isLive && self.entries[number].isChanged {
             let isQueued = try lower.put(number, of: self)
@@ -263,9 +267,9 @@ extension MemoryStateStore {
         try lower.endRound()
     }
 
-    /// The entry of a key in the queue of expiries below is gone: drops its state if it was written up to a time.
+    /// Handles a key's removal from the lower tier's expiry queue, dropping its state if it was written by `time`.
     ///
-    /// - Returns: False where the key isn't here.
+    /// - Returns: False if the key is not in this tier.
     mutating func dropQueued(_ key: StateKey, _ serial: Int64, writtenUpTo time: Int64) -> Bool {
         guard let number = self.find(key) else { return false }
         let entry = self.entries[number]
@@ -280,7 +284,7 @@ extension MemoryStateStore {
         return true
     }
 
-    /// Where a timer is among those of all keys.
+    /// Returns a timer's position in the global order of timers.
     func place(of timer: KeyedTimer) -> ColdQueue.Place {
         ColdQueue.Place(time: timer.time, serial: self.entries[timer.number].serial)
     }

@@ -1,7 +1,7 @@
-/// How far event time has come over all channels into one subtask: the smallest of their watermarks, idle ones left out, and
-/// where all are idle the greatest.
+/// The combined watermark of a subtask's input channels.
 ///
-/// Never falls, also where an idle channel wakes with a smaller one: what it sends then is late.
+/// It is the minimum over the active channels, or the maximum if all are idle. It never decreases: if an idle channel
+/// resumes with a lower watermark, its records are late.
 package struct ChannelClock: Sendable {
     private struct Channel {
         var watermark = WatermarkTracker.none
@@ -16,20 +16,20 @@ package struct ChannelClock: Sendable {
         self.channels = Array(repeating: Channel(), count: channelCount)
     }
 
-    /// Takes a channel's watermark, with which it wakes; answers the watermark of all.
+    /// Updates a channel's watermark, marks the channel as active, and returns the combined watermark.
     package mutating func advance(_ channel: Int, to watermark: Int64) -> Int64 {
         self.channels[channel].watermark = max(self.channels[channel].watermark, watermark)
         self.channels[channel].isIdle = false
         return self.update()
     }
 
-    /// A channel no longer holds time back; answers the watermark of all.
+    /// Marks a channel as idle and returns the combined watermark.
     package mutating func setIdle(_ channel: Int) -> Int64 {
         self.channels[channel].isIdle = true
         return self.update()
     }
 
-    /// Takes what comes through a channel, as far as it is about time.
+    /// Applies the watermarks and idle notices among a channel's elements.
     package mutating func take(_ elements: [StreamElement], from channel: Int) {
         for element in elements {
             switch element {
@@ -40,19 +40,19 @@ package struct ChannelClock: Sendable {
         }
     }
 
-    /// What a channel would have to send to be where it is: nothing where it has said nothing.
+    /// Returns the elements that would recreate a channel's current watermark and idle status.
     package func elements(of channel: Int) -> [StreamElement] {
         let watermark = self.channels[channel].watermark
         return (watermark == WatermarkTracker.none ? [] : [.watermark(watermark)])
             + (self.channels[channel].isIdle ? [.idle] : [])
     }
 
-    /// Whether no channel holds time back.
+    /// Whether all channels are idle.
     package var isWhollyIdle: Bool { self.channels.allSatisfy(\.isIdle) }
 
     private mutating func update() -> Int64 {
         let active = self.channels.lazy.filter { !$0.isIdle }.map(\.watermark)
-        // An idle channel that has ended knows nothing of the others.
+        // The final watermark of a channel that has ended does not apply to the other channels.
         let idle = self.channels.lazy.map(\.watermark).filter { $0 != WatermarkTracker.end }
         if let reached = active.min() ?? idle.max() { self.current = max(self.current, reached) }
         return self.current

@@ -1,11 +1,11 @@
-/// Which splits wait because their event time is too far ahead of the others': what one of them brings before its time has
-/// to be kept until the others' time has come.
+/// Watermark alignment, which pauses splits whose event time is too far ahead of the others.
 ///
-/// A split waits when its newest record is more than the limit ahead of the least of all that are active, and is read on when it
-/// is less than half of it ahead, so that reading isn't stopped and begun with every record. The one that is furthest behind never
-/// waits; those that are idle, read to their end or have shown no time yet neither wait nor make others wait.
+/// Records from such a split would have to be buffered until the other splits catch up. A split is paused when its
+/// newest record is more than the limit ahead of the slowest active split. It resumes within half of the limit, so that
+/// it does not toggle on every record. The slowest split is never paused. Splits that are idle, finished or have no
+/// event time yet are neither paused nor cause others to pause.
 package struct SplitAligner: Sendable {
-    /// A split that is to be stopped or read on.
+    /// An instruction to pause or resume a split.
     package struct Change: Hashable, Sendable {
         package let split: Int
         package let waits: Bool
@@ -14,17 +14,19 @@ package struct SplitAligner: Sendable {
     private let limit: Int64
     private var waits: [Bool] = []
 
-    /// `limit` in milliseconds, not negative.
+    /// Creates an aligner with a non-negative limit in milliseconds.
     package init(limit: Int64) {
         precondition(limit >= 0, "a limit isn't negative")
-        // More than all of time is no more.
+        // A limit larger than the range of valid times makes no difference.
         self.limit = min(limit, SliceGrid.timeLimit)
     }
 
-    /// The splits that wait.
+    /// The paused splits.
     package var waitingSplits: [Int] { self.waits.indices.filter { self.waits[$0] } }
 
-    /// Decides anew; `least` is the least time of the splits of all subtasks, ``WatermarkTracker/end`` where none is active.
+    /// Determines which splits to pause or resume.
+    ///
+    /// `least` is the minimum time across the splits of all subtasks, or ``WatermarkTracker/end`` if none is active.
     package mutating func update(_ clock: WatermarkTracker, least: Int64) -> [Change] {
         while self.waits.count < clock.splitCount { self.waits.append(false) }
         let least = min(least, clock.leastActive ?? WatermarkTracker.end)

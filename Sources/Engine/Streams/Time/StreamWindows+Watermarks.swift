@@ -1,6 +1,6 @@
-/// What watermarks mean for windows.
+/// The effect of watermarks on windows.
 extension StreamWindows {
-    /// Whether a window ends between two watermarks, or may.
+    /// Returns whether a window may end between two watermarks.
     func mayFire(between last: Int64, and next: Int64) -> Bool {
         guard case .sliced(let grid) = self.kind, last != WatermarkTracker.none, next != WatermarkTracker.end else {
             return true
@@ -8,10 +8,11 @@ extension StreamWindows {
         return grid.windowEnd(after: last + 1) <= next + 1
     }
 
-    /// The latest time whose records must be known before a watermark: those of slices that no fired window holds may still
-    /// be added to, so that each slice is mostly shipped once.
+    /// Returns the latest event time whose records must be sent before a watermark.
+    ///
+    /// Slices that are not part of a fired window can keep accumulating, so that most slices are sent only once.
     func lastTimeFired(by watermark: Int64) -> Int64 {
-        // Where one window holds all of time, its table is better gathered in the next stage from the beginning.
+        // For a global window, it is better to accumulate the table in the next stage from the start.
         guard case .sliced(let grid) = self.kind, grid != .everything, !self.firesEarly else { return watermark }
         guard watermark != WatermarkTracker.end else { return watermark }
         return grid.lastWindowEnd(by: watermark + 1) - 1

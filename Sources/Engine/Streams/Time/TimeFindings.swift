@@ -1,8 +1,8 @@
-/// What is odd about the event times of some records, for people.
+/// Anomalies in the event times of records, collected for diagnostics.
 ///
-/// Only the rare ones that may be come here.
+/// Only the rare records that may be anomalous are passed to this type.
 package struct TimeFindings: Hashable, Sendable {
-    /// A record whose time is further ahead of the one before it in its split than that of any other.
+    /// The largest forward jump in event time between consecutive records of a split.
     package struct Leap: Hashable, Sendable {
         package let from: Int64
         package let record: TimedPlace
@@ -13,24 +13,28 @@ package struct TimeFindings: Hashable, Sendable {
         case leap(from: Int64, to: Int64)
     }
 
-    /// The unit that times seem to be in, where that isn't milliseconds, and one of them.
+    /// The unit that times appear to be in, if it is not milliseconds.
+    ///
+    /// `unitExample` is one such time.
     package private(set) var unit: TimeUnit?
     package private(set) var unitExample: Int64 = 0
 
-    /// The first record that was too far ahead of the clock, and how many were.
+    /// The first record that was too far ahead of the wall clock.
+    ///
+    /// `futureCount` is the number of such records.
     package private(set) var future: TimedPlace?
     package private(set) var futureCount = 0
     package private(set) var leap: Leap?
 
-    /// Milliseconds by which a time has to be ahead to be remarkable.
+    /// The largest jump so far in milliseconds, which a new jump must exceed to be recorded.
     private(set) var greatestLeap: UInt64 = 0
     private var pending: Pending?
 
     package init() {}
 
-    /// Takes a time that is too far ahead of the clock.
+    /// Records a time that is too far ahead of the wall clock.
     ///
-    /// - Returns: Whether ``setPlace(_:)`` is to say where it is.
+    /// - Returns: Whether the caller must report the record's location with ``setPlace(_:)``.
     mutating func noteFuture(_ time: Int64) -> Bool {
         self.noteUnit(of: time)
         self.futureCount += 1
@@ -39,10 +43,11 @@ package struct TimeFindings: Hashable, Sendable {
         return true
     }
 
-    /// Takes a time that is further ahead of the one before than any other was; `from` is ``WatermarkTracker/none`` where there
-    /// is none before it.
+    /// Records the largest forward jump so far.
     ///
-    /// - Returns: Whether ``setPlace(_:)`` is to say where it is.
+    /// `from` is ``WatermarkTracker/none`` for the first record of a split.
+    ///
+    /// - Returns: Whether the caller must report the record's location with ``setPlace(_:)``.
     mutating func noteLeap(from: Int64, to time: Int64) -> Bool {
         self.noteUnit(of: time)
         guard from != WatermarkTracker.none else { return false }
@@ -67,18 +72,19 @@ package struct TimeFindings: Hashable, Sendable {
     }
 }
 
-/// A unit of time that isn't milliseconds, in which programs have event times by mistake.
+/// A time unit other than milliseconds that programs may use for event times by mistake.
 package enum TimeUnit: Int64, Hashable, Sendable {
-    // The raw value is how many of them a second has.
+    // The raw value is the number of units per second.
     case seconds = 1
     case microseconds = 1_000_000
     case nanoseconds = 1_000_000_000
 
-    /// Seconds since 1970 at the beginnings of 2001 and 2100.
+    /// The range from the start of 2001 to the start of 2100, in seconds since 1970.
     private static let recentSeconds: Range<Int64> = 978_307_200..<4_102_444_800
 
-    /// The unit in which a time lies in this century, where that isn't milliseconds; as those it would be one of some weeks of
-    /// 1970, or in a far future.
+    /// Guesses the unit, other than milliseconds, in which a time falls in this century.
+    ///
+    /// Interpreted as milliseconds, such a time would be in the first weeks of 1970 or in the far future.
     package init?(seemingOf time: Int64) {
         for unit in [Self.seconds, .microseconds, .nanoseconds]
         where Self.recentSeconds.contains(time / unit.rawValue) && time >= unit.rawValue {
@@ -96,7 +102,7 @@ package enum TimeUnit: Int64, Hashable, Sendable {
         }
     }
 
-    /// What makes milliseconds of an expression, in the words of the language.
+    /// Returns FluentAI source that converts an expression from this unit to milliseconds.
     package func milliseconds(of expression: String) -> String {
         switch self {
         case .seconds: "(* 1000 \(expression))"
@@ -104,7 +110,7 @@ package enum TimeUnit: Int64, Hashable, Sendable {
         }
     }
 
-    /// What a time in this unit is in milliseconds.
+    /// Converts a time from this unit to milliseconds.
     package func milliseconds(of time: Int64) -> Int64 {
         self == .seconds ? time * 1_000 : time / (self.rawValue / 1_000)
     }

@@ -1,33 +1,37 @@
-/// What is known of the order of times in what a stream reads, and with it when a window is over.
+/// The assumed ordering of event times in a stream's input, which determines when a window closes.
 package enum TimeOrder: Hashable, Sendable {
-    /// A record comes at most so many milliseconds behind a later one; what comes later than that is late.
+    /// Records are out of order by at most this many milliseconds.
+    ///
+    /// Anything beyond that is late.
     case bounded(Int64)
 
-    /// Times are taken to rise, about, until a record is late: then the stream begins again, in ``unknown`` order.
+    /// Times are assumed to be roughly ascending.
+    ///
+    /// If a record is late, the stream restarts with ``unknown`` order.
     case assumed
 
-    /// Any record may come until everything is read, and no window is over before.
+    /// Records may arrive in any order, so no window closes until all input has been read.
     case unknown
 }
 
-/// How far records came behind later ones of their split, where nobody has said how far they may.
+/// The observed out-of-orderness of records within their splits, used if no bound is configured.
 ///
-/// The watermark stays behind by a multiple of what was seen: records that are out of order by a little are no reason to
-/// begin again.
+/// The watermark lags by a multiple of the observed delay, so that slightly out-of-order records do not force a
+/// restart.
 struct ObservedDisorder: Sendable {
     private static let margin: Int64 = 4
 
-    /// What the bound covers; everything where the bound is given.
+    /// The largest delay that the bound accounts for, which is unlimited if the bound is configured.
     private(set) var covered: Int64
 
-    /// Milliseconds that the watermark stays behind.
+    /// The number of milliseconds by which the watermark lags.
     private(set) var bound: Int64
 
     init(_ order: TimeOrder) {
         switch order {
         case .bounded(let bound):
             precondition(bound >= 0, "a bound isn't negative")
-            // More than all of time is no more.
+            // A bound larger than the range of valid times makes no difference.
             self.bound = min(bound, SliceGrid.timeLimit)
             self.covered = .max
         case .assumed: (self.bound, self.covered) = (0, 0)
@@ -35,7 +39,7 @@ struct ObservedDisorder: Sendable {
         }
     }
 
-    /// A record came so far behind a later one.
+    /// Records that a record was out of order by this many milliseconds.
     @inline(__always)
     mutating func note(_ behind: Int64) {
         guard behind > self.covered else { return }

@@ -1,11 +1,13 @@
-/// Knows the smallest of many times, of which one changes at a time (Knuth, The Art of Computer Programming, volume 3, 5.4.1).
+/// A tournament tree that tracks the minimum of many times, with updates in O(log n).
 ///
-/// A change costs as many steps as the number of times has binary digits.
+/// Source: Knuth, The Art of Computer Programming, volume 3, 5.4.1.
 package struct TournamentTree: Sendable {
-    /// Stands for a time that takes no part.
+    /// The placeholder for an entry that is excluded from the minimum.
     package static let absent = Int64.max
 
-    /// The root at 1, the children of `n` at `2n` and `2n + 1`; the times are the last `capacity` of them.
+    /// The tree, with the root at 1 and the children of `n` at `2n` and `2n + 1`.
+    ///
+    /// The last `capacity` nodes are the times.
     private var nodes = [Self.absent, Self.absent]
     private var capacity = 1
     private var count = 0
@@ -14,7 +16,7 @@ package struct TournamentTree: Sendable {
 
     package var smallest: Int64 { self.nodes[1] }
 
-    /// The first place that has the smallest time; nil where none takes part.
+    /// The first index that has the minimum time, or nil if all entries are absent.
     package var placeOfSmallest: Int? {
         guard self.smallest != Self.absent else { return nil }
         var node = 1
@@ -22,7 +24,7 @@ package struct TournamentTree: Sendable {
         return node - self.capacity
     }
 
-    /// The time at a place, in the order in which they were added.
+    /// Accesses a time by its index in insertion order.
     package subscript(place: Int) -> Int64 {
         get { self.nodes[self.capacity + place] }
         set {

@@ -1,13 +1,13 @@
-/// How far event time has come in the splits that one subtask reads.
+/// The event time progress of the splits that one subtask reads.
 ///
-/// A watermark of `w` says that no record with a time of `w` or less is expected any more. A split's is its largest time so
-/// far, less the bound by which its records may be out of order, less one; the subtask's is the smallest of its splits,
-/// those left out that are read to their end or idle, and where these are all, the greatest. It never falls.
+/// A watermark of `w` means that no more records with a time of `w` or less are expected. A split's watermark is its
+/// highest time so far, minus the out-of-orderness bound, minus one. The subtask's watermark is the minimum over its
+/// active splits, or the maximum if all are finished or idle. It never decreases.
 package struct WatermarkTracker: Sendable {
-    /// Nothing is known yet.
+    /// The initial watermark, before any time is known.
     package static let none = Int64.min
 
-    /// Nothing will come any more.
+    /// The final watermark, after which no more records arrive.
     package static let end = Int64.max
 
     private enum Phase {
@@ -20,7 +20,7 @@ package struct WatermarkTracker: Sendable {
         var latest = WatermarkTracker.none
         var phase = Phase.active
 
-        /// What takes part in the search for the slowest.
+        /// The time that is used in the search for the slowest split.
         var activeTime: Int64 { self.phase == .active ? self.latest : TournamentTree.absent }
     }
 
@@ -28,13 +28,15 @@ package struct WatermarkTracker: Sendable {
     private var disorder: ObservedDisorder
     private var splits: [SplitClock] = []
 
-    /// Of the active splits; one may have a later time since: records come in runs of the same split.
+    /// The times of the active splits.
+    ///
+    /// The entry of `changedSplit` is updated lazily, since records arrive in runs.
     private var times = TournamentTree()
     private var changedSplit: Int?
     private var activeCount = 0
     private var finishedCount = 0
 
-    /// The watermark that was answered last.
+    /// The watermark that was returned last.
     package private(set) var current = Self.none
 
     package init(_ order: TimeOrder) {
@@ -42,33 +44,33 @@ package struct WatermarkTracker: Sendable {
         self.disorder = ObservedDisorder(order)
     }
 
-    /// `bound`: milliseconds by which a record may come behind a later one, not negative.
+    /// Creates a tracker for records that are out of order by at most `bound` milliseconds, which must not be negative.
     package init(outOfOrdernessBound bound: Int64) { self.init(.bounded(bound)) }
 
-    /// What is odd about the times that were observed.
+    /// The anomalies in the observed times.
     package internal(set) var findings = TimeFindings()
 
-    /// A record behind this time doesn't move time: the clock of whoever sent it is wrong.
+    /// The time after which a record does not advance event time, because its sender's clock must be wrong.
     var horizon = Int64.max
 
-    /// The first record that was late, where none may be: the stream has to begin again.
+    /// The first late record when ascending order was assumed, which forces the stream to restart.
     package private(set) var firstLate: TimedPlace?
 
-    /// Takes a record that may be late.
+    /// Records a possibly late record.
     mutating func noteLate(_ time: Int64, at place: RecordPlace) {
         guard self.order == .assumed, self.firstLate == nil else { return }
         self.firstLate = TimedPlace(place: place, time: time)
     }
 
-    /// Milliseconds by which records may come behind later ones, as far as is known.
+    /// The current out-of-orderness bound in milliseconds.
     var bound: Int64 { self.disorder.bound }
 
     package var splitCount: Int { self.splits.count }
 
-    /// Adds a split and returns its number.
+    /// Adds a split and returns its index.
     ///
-    /// `latest`: the largest time seen in it, as a checkpoint has it, or the one that its first record is known to have;
-    /// ``none`` holds the watermark back until a record comes.
+    /// `latest` is the split's highest time according to a checkpoint, or the known time of its first record. ``none``
+    /// holds back the watermark until a record arrives.
     package mutating func addSplit(latest: Int64 = Self.none) -> Int {
         self.findings.noteUnit(of: latest)
         let latest = latest > self.horizon ? Self.none : latest
@@ -78,12 +80,12 @@ package struct WatermarkTracker: Sendable {
         return self.splits.count - 1
     }
 
-    /// The largest time seen in a split.
+    /// Returns the highest time seen in a split.
     package func latest(of split: Int) -> Int64 { self.splits[split].latest }
 
-    /// Takes the largest time of some records of a split, which is active from then on.
+    /// Records the highest time of some records of a split, and marks the split as active.
     ///
-    /// - Returns: Whether ``findings`` are to get the place of the record.
+    /// - Returns: Whether the caller must report the record's location to ``findings``.
     @discardableResult
     package mutating func observe(_ time: Int64, in split: Int) -> Bool {
         if self.splits[split].phase == .idle { self.set(.active, of: split) }
@@ -98,14 +100,14 @@ package struct WatermarkTracker: Sendable {
             self.settleTimes()
             self.changedSplit = split
         }
-        // Also the first of a split.
+        // The first record of a split also passes this test.
         guard UInt64(bitPattern: time &- latest) > self.findings.greatestLeap else { return false }
         return self.findings.noteLeap(from: latest, to: time)
     }
 
-    /// Begins a run of records of a split; nil where that isn't active.
+    /// Starts a run of records from a split, or returns nil if the split is not active.
     ///
-    /// Until ``end(_:of:)``, nothing else is asked.
+    /// No other method may be called until ``end(_:of:)``.
     func run(of split: Int) -> ClockRun? {
         guard self.splits[split].phase == .active else { return nil }
         return ClockRun(
@@ -116,7 +118,7 @@ package struct WatermarkTracker: Sendable {
         )
     }
 
-    /// Takes what a run has observed.
+    /// Applies the times that a run has observed.
     mutating func end(_ run: ClockRun, of split: Int) {
         guard run.latest > self.splits[split].latest else { return }
         self.splits[split].latest = run.latest
@@ -140,49 +142,51 @@ package struct WatermarkTracker: Sendable {
         self.times[split] = self.splits[split].activeTime
     }
 
-    /// A split was read to its end.
+    /// Marks a split as fully read.
     package mutating func finish(_ split: Int) { self.set(.finished, of: split) }
 
-    /// A split is silent at its end: it doesn't hold time back until a record comes.
+    /// Marks a split as idle, so that it does not hold back the watermark until its next record.
     package mutating func setIdle(_ split: Int) {
         if self.splits[split].phase == .active { self.set(.idle, of: split) }
     }
 
-    /// Whether a split holds time back.
+    /// Returns whether a split holds back the watermark.
     package func isActive(_ split: Int) -> Bool { self.splits[split].phase == .active }
 
     package var idleCount: Int { self.splits.count { $0.phase == .idle } }
 
-    /// The least time of the active splits that have shown any; nil: there is none.
+    /// The minimum time of the active splits that have produced one, or nil if there are none.
     package var leastActive: Int64? {
         self.splits.lazy.filter { $0.phase == .active && $0.latest != Self.none }.map(\.latest).min()
     }
 
     package func isIdle(_ split: Int) -> Bool { self.splits[split].phase == .idle }
 
-    /// Whether no split holds time back: all are idle or read to their end, or there is none.
+    /// Whether no split holds back the watermark, because all are idle or finished or there are none.
     package var isWhollyIdle: Bool { self.activeCount == 0 }
 
-    /// The watermark of a split as such.
+    /// Returns the watermark of a single split.
     package func watermark(of split: Int) -> Int64 {
         let latest = self.splits[split].latest
         return latest == Self.none ? Self.none : latest - self.disorder.bound - 1
     }
 
-    /// The split that holds the watermark back, if one does.
+    /// The split that holds back the watermark, if any.
     package var slowest: Int? {
         self.splits.indices
             .filter { self.splits[$0].phase == .active }
             .min { self.splits[$0].latest < self.splits[$1].latest }
     }
 
-    /// The watermark now: ``end`` when every split is finished and `isComplete` says that no other will be added.
+    /// Updates and returns the watermark.
+    ///
+    /// It is ``end`` if every split is finished and `isComplete` indicates that no more will be added.
     package mutating func advance(isComplete: Bool) -> Int64 {
         self.settleTimes()
         if isComplete, self.finishedCount == self.splits.count {
             self.current = Self.end
         } else if self.order != .unknown {
-            // Where all are read to their end, others may come that go on from there.
+            // If all splits are finished, new ones may still be added that continue from that time.
             let isSilent = self.activeCount == 0 && self.finishedCount < self.splits.count
             let reached = self.activeCount > 0 ? self.times.smallest : isSilent ? self.newest : Self.none
             if reached != Self.none { self.current = max(self.current, reached - self.disorder.bound - 1) }
@@ -190,11 +194,11 @@ package struct WatermarkTracker: Sendable {
         return self.current
     }
 
-    /// The largest time of all splits: how far time is where all are silent, since no other record is there to wait for.
+    /// The highest time of any split, which determines event time when all splits are idle.
     private var newest: Int64 { self.splits.lazy.map(\.latest).max() ?? Self.none }
 }
 
-/// The clock of a split while records come that ask for nothing but to be counted.
+/// A lightweight copy of a split's clock, used on the fast path for a run of ordinary records.
 struct ClockRun {
     private(set) var latest: Int64
     private let horizon: Int64
@@ -208,12 +212,11 @@ struct ClockRun {
         self.greatestDelay = greatestDelay
     }
 
-    /// - Returns: False, and nothing is taken, where ``WatermarkTracker/observe(_:in:)`` has more to do than to remember the
-    ///   latest time.
+    /// Records a time, or returns false without doing so if it needs the full ``WatermarkTracker/observe(_:in:)``.
     @inline(__always)
     mutating func observe(_ time: Int64) -> Bool {
         guard time > self.latest else { return self.latest &- time <= self.greatestDelay }
-        // Also the first of a split.
+        // The first record of a split also fails this test.
         guard time <= self.horizon, UInt64(bitPattern: time &- self.latest) <= self.greatestLeap else { return false }
         self.latest = time
         return true

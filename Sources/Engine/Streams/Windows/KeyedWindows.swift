@@ -1,10 +1,10 @@
 internal import JobPlan
 internal import WireFormat
 
-/// Windows that every key has for itself: sessions, windows of so many records, and everything.
+/// Per-key windows: session windows, count windows and global windows.
 ///
-/// A session holds records less than the gap apart, and ends the gap behind its last one; records the gap or more apart are
-/// in two sessions.
+/// A session contains records that are less than the gap apart, and ends one gap after its last record. Records that
+/// are at least the gap apart belong to separate sessions.
 struct KeyedWindows: ~Copyable {
     let kind: StreamWindows.Kind
     let allowedLateness: Int64
@@ -23,17 +23,17 @@ struct KeyedWindows: ~Copyable {
 
     var bytes: Int { self.store.bytes + self.timers.capacity * MemoryLayout<TimerHeap.Timer>.stride }
 
-    /// Bytes that it takes while the next window makes it grow, if that one does.
+    /// The peak memory use in bytes if adding the next window causes a reallocation.
     var bytesSoon: Int { self.bytes + self.store.growthBytes }
     var keyCount: Int { self.store.liveCount }
 
-    /// What becomes of a record.
+    /// The outcome of adding a record.
     enum Taken {
-        /// It is in a window that isn't due.
+        /// The record was added to a window that is not due yet.
         case kept
-        /// Its window, by number, is to be fired at once, and forgotten then if it says so.
+        /// The window with this index must fire now, and must then be removed if `forgets` is true.
         case fires(Int, forgets: Bool)
-        /// Its window, by number, is to be fired before its end.
+        /// The window with this index must fire early.
         case firesEarly(Int)
         case late
     }
@@ -59,7 +59,7 @@ struct KeyedWindows: ~Copyable {
         }
     }
 
-    /// Counts a record that its window wasn't fired with.
+    /// Counts a record that its window has not fired with yet, and checks the early trigger.
     private mutating func keptOrEarly(_ number: Int) -> Taken {
         self.store[number].freshCount += 1
         guard let limit = self.trigger.earlyCount, self.store[number].freshCount >= limit else { return .kept }
@@ -105,7 +105,7 @@ struct KeyedWindows: ~Copyable {
         self.store[number].start = min(self.store[number].start, record.time)
         self.store[number].end = max(self.store[number].end, end)
         self.store[number].isFired = false
-        // One that ends behind the watermark is due then, also where a part of it was fired before.
+        // A session that the watermark has passed is due, even if part of it has fired before.
         if self.watermark != WatermarkTracker.none, self.store[number].end - 1 <= self.watermark {
             guard self.trigger.firesOnEachLateRecord else {
                 self.timers.push(time: self.watermark + 1, number, self.store[number].serial)
@@ -118,7 +118,7 @@ struct KeyedWindows: ~Copyable {
         return self.keptOrEarly(number)
     }
 
-    /// Whether a window that ends then is past the allowed lateness.
+    /// Returns whether a window with this end is past the allowed lateness.
     private func isPassed(_ end: Int64) -> Bool {
         guard self.watermark != WatermarkTracker.none else { return false }
         if self.watermark == WatermarkTracker.end { return true }
@@ -127,8 +127,10 @@ struct KeyedWindows: ~Copyable {
 
     // MARK: Counts
 
-    /// Records are gathered in slices as long as both the count and the slide are whole numbers of them; the windows of a key
-    /// are its newest slices.
+    /// Adds a record to a count window.
+    ///
+    /// Records are grouped into slices whose length divides both the count and the slide. A key's window consists of
+    /// its newest slices.
     private mutating func takeIntoCount(
         _ record: TimedRow,
         _ key: KeyWords,
@@ -141,7 +143,7 @@ struct KeyedWindows: ~Copyable {
         if numbers.first.map({ self.store[$0].count == slice }) ?? true {
             let position = numbers.first.map { self.store[$0].pane + 1 } ?? 0
             let new = unsafe self.store.add(key, longKey: longKey, start: record.time, end: record.time + 1)
-            // How many slices of its key came before it.
+            // For count windows, `pane` is the number of earlier slices of the key.
             self.store[new].pane = position
             if let former = numbers.first { self.passEarly(from: former, to: new) }
             numbers.insert(new, at: 0)
@@ -160,27 +162,27 @@ struct KeyedWindows: ~Copyable {
         return .fires(newest, forgets: false)
     }
 
-    /// What is known of a window that isn't full goes with its newest slice.
+    /// Moves the early firing counters of an incomplete window to its newest slice.
     private mutating func passEarly(from former: Int, to new: Int) {
         self.store[new].earlyCount = self.store[former].earlyCount
         self.store[new].freshCount = self.store[former].freshCount
         self.resetEarly(former)
     }
 
-    /// A window of so many records was fired.
+    /// Resets the early firing counters after a count window has fired.
     mutating func resetEarly(_ number: Int) {
         self.store[number].earlyCount = 0
         self.store[number].freshCount = 0
     }
 
-    /// The position of the first slice of the next window that is fired when its newest slice has this one.
+    /// Returns the position of the first slice of the next window to fire, given the position of the newest slice.
     private static func firstSlice(ofWindowWith position: Int64, _ count: Int64, _ slide: Int64) -> Int64 {
         let slice = Self.greatestCommonDivisor(count, slide)
         let end = (position / (slide / slice) + 1) * (slide / slice)
         return end - count / slice
     }
 
-    /// The slices that a window of so many records is made of, as far as it goes, whose newest is given.
+    /// Merges the slices of the possibly incomplete count window that ends with the given slice.
     mutating func window(endingIn newest: Int, count: Int64, slide: Int64) -> (box: SliceBox, span: FiredWindow) {
         let segment = self.store[newest]
         let first = Self.firstSlice(ofWindowWith: segment.pane, count, slide)
@@ -213,7 +215,7 @@ struct KeyedWindows: ~Copyable {
 
     mutating func advance(to watermark: Int64) { self.watermark = max(self.watermark, watermark) }
 
-    /// The next window that is due, by number; nil where there is none.
+    /// Returns the index of the next window that is due, or nil if there is none.
     mutating func nextDue() -> Int? {
         if self.watermark == WatermarkTracker.end { return self.nextAtEnd() }
         while let timer = self.timers.first, timer.time <= self.watermark {
@@ -229,7 +231,7 @@ struct KeyedWindows: ~Copyable {
         return nil
     }
 
-    /// Where a window ends that is open, one of the first; nil where none ends by time.
+    /// The end of one of the earliest open windows, or nil if no window ends by time.
     var nextOpenEnd: Int64? {
         guard let timer = self.timers.first, self.isCurrent(timer) else { return nil }
         let segment = self.store[timer.number]
@@ -242,7 +244,9 @@ struct KeyedWindows: ~Copyable {
         return segment.isLive && segment.serial == timer.serial
     }
 
-    /// At the end of the input sessions and whole keys are fired; records short of a count aren't a window.
+    /// Returns the next window to fire at the end of the input.
+    ///
+    /// Incomplete count windows do not fire.
     private mutating func nextAtEnd() -> Int? {
         if case .count = self.kind { return nil }
         while self.endCursor < self.store.segments.count {
@@ -257,7 +261,7 @@ struct KeyedWindows: ~Copyable {
 
     // MARK: Early firings
 
-    /// Whether a window may be fired before its end: it wasn't fired, and its time hasn't come.
+    /// Returns whether a window can fire early, which requires that it has not fired and is not yet due.
     private func mayFireEarly(_ number: Int) -> Bool {
         let segment = self.store[number]
         switch self.kind {
@@ -268,7 +272,7 @@ struct KeyedWindows: ~Copyable {
         }
     }
 
-    /// The next window at or behind a number that has got anything since it was fired early, among so many.
+    /// Scans up to `limit` windows from `cursor` and returns the next one with new data since its last early firing.
     func nextEarly(_ cursor: inout Int, limit: Int) -> Int? {
         let end = cursor + min(limit, self.store.segments.count - cursor)
         while cursor < end {
@@ -280,13 +284,15 @@ struct KeyedWindows: ~Copyable {
         return nil
     }
 
-    /// A window was fired before its end.
+    /// Records that a window has fired early.
     mutating func noteFiredEarly(_ number: Int) {
         self.store[number].earlyCount += 1
         self.store[number].freshCount = 0
     }
 
-    /// A window was fired; one that is forgotten must not be asked for again.
+    /// Records that a window has fired.
+    ///
+    /// If `forgets` is true, it is removed and must not be accessed again.
     mutating func noteFired(_ number: Int, forgets: Bool) {
         if forgets {
             self.store.remove(number)
@@ -296,13 +302,13 @@ struct KeyedWindows: ~Copyable {
         }
     }
 
-    /// The key and states of a window.
+    /// Returns the key and states of a window.
     mutating func rowOfWindow(_ number: Int) -> KeyedRow { self.store.row(number) }
 
-    /// Whether a window that was fired on time may be forgotten at once.
+    /// Whether a window can be removed immediately after it fires on time.
     var forgetsAtOnce: Bool { self.allowedLateness == 0 }
 
-    /// Gives memory back where most of it is nobody's any more.
+    /// Compacts the store if most of it is garbage.
     mutating func tidy() {
         guard self.store.isMostlyGarbage, self.watermark != WatermarkTracker.end else { return }
         self.store.compact { _, _ in }
@@ -310,7 +316,7 @@ struct KeyedWindows: ~Copyable {
         for number in self.store.segments.indices { self.setTimer(number) }
     }
 
-    /// All windows were removed: gives their memory back where it is much.
+    /// Frees the memory of the removed windows, if there is enough of it, once all windows have been removed.
     mutating func noteEmpty() {
         self.endCursor = 0
         if self.store.states.table.keyCount > Self.emptyGarbageAllowed { self.forgetAll() }
@@ -318,7 +324,7 @@ struct KeyedWindows: ~Copyable {
 
     private static let emptyGarbageAllowed = 128
 
-    /// Forgets everything but how far time has come.
+    /// Discards everything except the watermark.
     mutating func forgetAll() {
         self.endCursor = 0
         self.store = SegmentStore(self.store.layout)
@@ -338,7 +344,7 @@ struct KeyedWindows: ~Copyable {
         self.watermark = self.watermark == WatermarkTracker.none ? watermark : min(self.watermark, watermark)
     }
 
-    /// Takes a window as it was written.
+    /// Restores a window from its stored form.
     mutating func restore(
         _ figures: WindowFigures,
         _ states: Bytes,
@@ -357,12 +363,12 @@ struct KeyedWindows: ~Copyable {
     }
 }
 
-/// What is known of a window that a key has for itself, but for its states.
+/// The metadata of a per-key window, without its aggregate states.
 ///
-/// | bytes | what, little endian                                                  |
+/// | bytes | field, little-endian                                                 |
 /// | ----: | -------------------------------------------------------------------- |
-/// |    48 | i64 start, end, records, pane, early firings, records since then      |
-/// |     1 | 1 where it was fired as it is                                         |
+/// |    48 | i64 start, end, records, pane, early firings, records since then     |
+/// |     1 | 1 if the window has fired with its current contents                  |
 struct WindowFigures {
     let start: Int64
     let end: Int64
@@ -372,7 +378,7 @@ struct WindowFigures {
     let fresh: Int64
     let isFired: Bool
 
-    /// Of a window that wasn't fired.
+    /// Creates the metadata of a window that has not fired.
     init(start: Int64, end: Int64) {
         self.start = start
         self.end = end
@@ -413,7 +419,7 @@ struct WindowFigures {
     }
 }
 
-/// Which windows are due when: the earliest first.
+/// A min-heap of timers, ordered by due time.
 struct TimerHeap {
     struct Timer {
         let time: Int64
@@ -455,7 +461,7 @@ struct TimerHeap {
         }
     }
 
-    /// Of equal times the one that was made first.
+    /// Compares two timers, breaking ties by serial number.
     private func isBefore(_ left: Int, _ right: Int) -> Bool {
         let (a, b) = (self.timers[left], self.timers[right])
         return a.time == b.time ? a.serial < b.serial : a.time < b.time

@@ -1,30 +1,32 @@
 internal import CoreTypes
 
-/// A slice that still takes records, or is on its way: for each subtask of the next stage the table of its keys, where it has any.
+/// A slice that has not been sent yet, with one table for each downstream subtask that has keys in it.
 struct OpenSlice: BeginsAtTime {
     let start: Int64
     fileprivate(set) var boxes: [SliceBox?]
 }
 
-/// What the records of a reading subtask come to, by slice and key, until it is shipped.
+/// The tables in which a source subtask pre-aggregates records by slice and key until they are sent.
 struct OpenTables {
     private var slices = OrderedSlices<OpenSlice>()
     private let layout: WindowLayout
 
-    /// The number of the table, by key group; empty where there is one for all keys.
+    /// The table index for each key group, or empty if one table holds all keys.
     private var tablesOfGroups: [Int32] = []
     private var tableCount = 1
     private let routing: Routing
     private var expectation = TableExpectation()
 
-    /// Bytes of all tables, and the keys in them: one in several slices counts several times.
+    /// The total size of the tables in bytes.
+    ///
+    /// `keyCount` counts each key once for every slice that contains it.
     private(set) var bytes = 0
     private(set) var keyCount = 0
 
-    /// Where the oldest slice begins that isn't shipped; nil: there is none.
+    /// The start of the oldest unsent slice, or nil if there is none.
     var firstStart: Int64? { self.slices.first?.start }
 
-    /// Pairs that are taken at once: for each table how many, and room for the numbers of all.
+    /// Scratch space for partitioning a batch of pairs: for each table, a count followed by the pair indices.
     private var selections: [Int32] = []
     private static let selectedLimit = 256
 
@@ -33,10 +35,10 @@ struct OpenTables {
         self.routing = routing
     }
 
-    /// Whether they are given to the next stage as they are, not as rows.
+    /// Whether the tables are passed to the next stage by reference instead of as encoded rows.
     private(set) var areHandedOver = false
 
-    /// Each subtask of the next stage gets tables of its own keys from now on.
+    /// Switches to passing tables by reference, with separate tables for each downstream subtask.
     mutating func handOver() {
         self.areHandedOver = true
         self.tableCount = self.routing.subtaskCount
@@ -49,7 +51,7 @@ struct OpenTables {
         }
     }
 
-    /// Takes the pairs that wait in a host into the slice that begins at a time.
+    /// Adds the pairs that are buffered in a host to the slice with the given start.
     mutating func add(_ count: Int, of host: borrowing StreamMapHost, times: [Int64], slice start: Int64) {
         let position = self.open(start)
         guard self.tableCount > 1 else {
@@ -84,7 +86,7 @@ struct OpenTables {
         }
     }
 
-    /// Deals pairs that wait in a host to the tables of their keys.
+    /// Partitions buffered pairs among the tables by key.
     private mutating func select(_ pairs: Range<Int>, of host: borrowing StreamMapHost) {
         let room = 1 + Self.selectedLimit
         let keys = unsafe host.pairs.keys
@@ -114,7 +116,7 @@ struct OpenTables {
     private mutating func box(_ table: Int, of position: OrderedSlices<OpenSlice>.Index) -> SliceBox {
         if let box = self.slices[position].boxes[table] { return box }
         let expectation = self.expectation.next(openCount: self.slices.count - 1)
-        // One that the next stage takes as its own has each value once.
+        // A table that the next stage adopts as its own must not contain duplicate values.
         let isMerged = !self.areHandedOver || self.tableCount > 1
         let box = SliceBox(self.layout, expectation: expectation, isShipped: isMerged)
         self.slices[position].boxes[table] = box
@@ -122,8 +124,9 @@ struct OpenTables {
         return box
     }
 
-    /// Takes the slices away that begin at or before a time, oldest first, where they are handed over: by the number of the
-    /// subtask that they are for, in pieces of about ``shippedBytes``.
+    /// Removes the slices that start at or before a time, oldest first, if tables are passed by reference.
+    ///
+    /// They are returned by destination subtask, in batches of about ``shippedBytes``.
     mutating func takeShipped(through time: Int64) -> [(destination: Int, tables: ShippedTables)] {
         guard self.areHandedOver else { return [] }
         var full: [(destination: Int, tables: ShippedTables)] = []
@@ -143,7 +146,7 @@ struct OpenTables {
 
     private static let shippedBytes = 512 << 10
 
-    /// Takes the oldest slice away, if it begins at or before a time.
+    /// Removes and returns the oldest slice if it starts at or before a time.
     mutating func removeFirst(through time: Int64) -> OpenSlice? {
         guard let oldest = self.slices.first, oldest.start <= time else { return nil }
         for case let box? in oldest.boxes {
@@ -155,19 +158,21 @@ struct OpenTables {
     }
 }
 
-/// Some of the pairs that wait in a host.
+/// A subset of the pairs that are buffered in a host.
 @safe
 struct PairSelection {
     private let numbers: UnsafePointer<Int32>?
     let count: Int
 
-    /// All of so many.
+    /// Selects the first `count` pairs.
     init(count: Int) {
         unsafe self.numbers = nil
         self.count = count
     }
 
-    /// Those of these numbers, which must stay where they are.
+    /// Selects the pairs with these indices.
+    ///
+    /// The buffer must outlive the selection.
     init(_ numbers: UnsafeBufferPointer<Int32>) {
         unsafe self.numbers = numbers.baseAddress
         self.count = numbers.count

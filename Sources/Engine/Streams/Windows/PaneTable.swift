@@ -1,22 +1,22 @@
-/// What the keys of windows have got since their windows were last fired, by window end.
+/// The firing counters of each key in each window, indexed by window end.
 ///
 /// | word | of a key                                                    |
 /// | ---: | ----------------------------------------------------------- |
-/// |    0 | how often its window was fired                              |
-/// |    1 | what it has got since then: records, or rows of a reader    |
+/// |    0 | the number of times its window has fired                    |
+/// |    1 | the number of records or pre-aggregated rows since then     |
 struct PaneTable {
     private static let layout = WindowLayout([.records, .records])
 
     private(set) var windows: [Int64: SliceBox] = [:]
 
-    /// The windows in which a key may have got something.
+    /// The ends of the windows in which a key may have new data.
     private var changedEnds: Set<Int64> = []
 
     var isEmpty: Bool { self.windows.isEmpty }
 
     var bytes: Int { self.windows.values.reduce(0) { $0 + $1.table.bytes } }
 
-    /// A key has got something; answers how much since its window was fired.
+    /// Counts an update to a key and returns the number of updates since its window last fired.
     mutating func note(_ key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
         let states = unsafe self.box(end).table.states(of: key, longKey: longKey)
         unsafe states[1] &+= 1
@@ -24,7 +24,7 @@ struct PaneTable {
         return unsafe Int64(bitPattern: states[1])
     }
 
-    /// The window of a key was fired; answers how often by now.
+    /// Records that a key's window has fired and returns its total number of firings.
     func noteFired(_ key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
         guard let box = self.windows[end] else { return 0 }
         let states = unsafe box.table.states(of: key, longKey: longKey)
@@ -33,7 +33,7 @@ struct PaneTable {
         return unsafe Int64(bitPattern: states[0])
     }
 
-    /// The windows that may have changed since this was last asked, the latest first.
+    /// Returns the ends of the windows that may have changed since the last call, latest first.
     mutating func takeChangedEnds() -> [Int64] {
         defer { self.changedEnds = [] }
         return self.changedEnds.sorted(by: >)
@@ -41,13 +41,13 @@ struct PaneTable {
 
     mutating func remove(_ end: Int64) { self.windows[end] = nil }
 
-    /// Forgets the windows that end at or before a time.
+    /// Removes the windows that end at or before a time.
     mutating func removeAll(through time: Int64) {
         guard self.windows.keys.contains(where: { $0 <= time }) else { return }
         self.windows = self.windows.filter { $0.key > time }
     }
 
-    /// The table of a window as a checkpoint has it, to be filled.
+    /// Returns the table into which a window's counters are restored from a checkpoint.
     mutating func restore(_ end: Int64) -> SliceBox {
         self.changedEnds.insert(end)
         return self.box(end)
@@ -61,22 +61,24 @@ struct PaneTable {
     }
 }
 
-/// A walk over the keys of changed windows, or over windows of single keys, which are to be fired.
+/// The progress of firing the keys of changed windows, or of firing per-key windows.
 struct PaneWalk {
     enum Target {
-        /// Windows whose end hasn't come.
+        /// Windows that have not ended yet.
         case early
         /// Fired windows that late records have changed.
         case late
-        /// The windows that keys have for themselves, before their end.
+        /// Per-key windows that have not ended yet.
         case keyed
-        /// The same of these keys, where they don't fit in memory.
+        /// The per-key windows of the given keys, if they do not fit in memory.
         case stored(StoredWindows, SliceBox)
     }
 
     let target: Target
 
-    /// The last is next.
+    /// The ends of the remaining windows.
+    ///
+    /// The last one is processed next.
     var ends: [Int64] = []
     var cursor = TableCursor()
     var segmentCursor = 0

@@ -2,16 +2,16 @@ internal import CKernels
 internal import ConnectorKit
 internal import JobPlan
 
-/// Where a whole number lies among the words of a key.
+/// The location of an integer result in the state words of a key.
 enum WholeNumber: Equatable {
-    /// In one word.
+    /// A single word.
     case word(Int)
-    /// In the state of a number that may be anything else: see ``WindowLayout``.
+    /// A number state, which may also hold a non-integer; see ``WindowLayout``.
     case state(Int)
-    /// In the state of a sum of the rolling window.
+    /// A sum state of the rolling window.
     case rollingSum(Int)
 
-    /// - Returns: Nil where it is another number, none, or too large.
+    /// Returns the integer, or nil if the state is empty, not an integer, or too large.
     @inline(__always)
     func value(_ words: UnsafePointer<UInt64>) -> Int64? {
         switch self {
@@ -30,7 +30,7 @@ enum WholeNumber: Equatable {
 }
 
 extension WindowLayout {
-    /// Where the results of the columns lie in the states of a key; nil where some aren't whole numbers.
+    /// The location of each column's result in a key's states, or nil if any result is not an integer.
     var wholeNumbers: [WholeNumber]? {
         var numbers: [WholeNumber] = []
         for column in self.results {
@@ -44,9 +44,9 @@ extension WindowLayout {
     }
 }
 
-/// Lines of JSON of the keys of one window, which differ only in their group and in whole numbers.
+/// A fast writer for the JSON lines of one window, which differ only in their group key and integer results.
 ///
-/// All that is the same in them is put together once for a window, and all lines go to the sink's block at once.
+/// The constant text is prepared once per window, and all lines are appended to the sink's block in one call.
 @safe
 struct RecordLines: ~Copyable {
     private enum Content {
@@ -54,7 +54,7 @@ struct RecordLines: ~Copyable {
         case number(WholeNumber)
     }
 
-    /// Constant text, and what stands behind it.
+    /// A constant piece of text and the variable content that follows it.
     private struct Piece {
         let start: Int
         let count: Int
@@ -68,25 +68,29 @@ struct RecordLines: ~Copyable {
     private var constants = ByteBuffer()
     private var suffixStart = 0
 
-    /// Bytes that no line exceeds.
+    /// An upper bound on the length of a line in bytes.
     private var lineBytes = 0
     private var lines = ByteBuffer()
     private var counts: [Int] = []
 
-    /// Texts are copied in steps of so many bytes: as many more are read and written behind them.
+    /// The block size for copying text.
+    ///
+    /// Up to this many bytes are read and written past the end of the text.
     private static let step = 16
 
-    /// The longest number and the longest group, with its quotes.
+    /// The maximum length of a number or a quoted group key.
     private static let contentBytes = 20
 
-    /// `template`: Nil where records are written one by one.
+    /// Creates a writer.
+    ///
+    /// `template` is nil if records must be written individually.
     init(_ template: RecordTemplate?) {
         self.template = template
     }
 
-    /// Lines of a window follow, whose numbers lie there.
+    /// Prepares to write the lines of a window whose results are at the given locations.
     ///
-    /// - Returns: False where its records can't be written so.
+    /// - Returns: False if this writer cannot produce the window's records.
     mutating func begin(_ window: FiredWindow, _ numbers: [WholeNumber]) -> Bool {
         guard let template = self.template else { return false }
         if self.window == window, self.numbers == numbers { return !self.pieces.isEmpty }
@@ -120,9 +124,9 @@ struct RecordLines: ~Copyable {
         return !pieces.isEmpty
     }
 
-    /// Adds the line of a key.
+    /// Appends the line of a key.
     ///
-    /// - Returns: False, and nothing is added, where its group or numbers are others.
+    /// - Returns: False, without appending anything, if the fast path does not support the key or its results.
     mutating func append(_ key: KeyWords, _ words: UnsafePointer<UInt64>) -> Bool {
         let start = self.lines.count
         self.lines.reserve(self.lineBytes + Self.step)
@@ -147,7 +151,7 @@ struct RecordLines: ~Copyable {
         return true
     }
 
-    /// Hands the lines on.
+    /// Moves the buffered lines to the block.
     mutating func flush(to block: OutputBlock) {
         guard !self.counts.isEmpty else { return }
         let bytes = self.lines.bytes
@@ -175,7 +179,7 @@ struct RecordLines: ~Copyable {
         return unsafe target + count
     }
 
-    /// Writes a group that is an integer or short text without anything to escape.
+    /// Writes a group key that is an integer or a short string that needs no escaping.
     @inline(__always)
     private static func write(
         _ key: KeyWords,

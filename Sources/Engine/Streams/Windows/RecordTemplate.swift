@@ -1,14 +1,14 @@
 internal import FluentSyntax
 
-/// A reduce that does nothing but emit its group and one record made of the group, its aggregates and its window: such
-/// records are written as JSON without running the machine.
+/// A fast path for a reduce function that only emits its group and one record of the group, aggregates and window.
 ///
-/// What can't be written so, as a sum that overflows, is left to the machine, whose errors count.
+/// Such records are written as JSON without running the virtual machine. Anything else, such as a sum that overflows,
+/// falls back to the virtual machine, which reports any errors.
 struct RecordTemplate: Sendable {
-    /// Where the text of a field comes from.
+    /// The source of a field's value.
     enum Source: Hashable {
         case group
-        /// One of the group's fields, where it is a list.
+        /// An element of the group key, if it is a list.
         case element(Int)
         /// The result of an aggregate.
         case column(Int)
@@ -17,7 +17,7 @@ struct RecordTemplate: Sendable {
         case pane
     }
 
-    /// What stands before a value, which is JSON text of constant bytes, and the value.
+    /// A field's value and the constant JSON text that precedes it.
     struct Part: Hashable {
         let prefixStart: Int
         let prefixCount: Int
@@ -26,11 +26,11 @@ struct RecordTemplate: Sendable {
 
     let parts: [Part]
 
-    /// The prefixes of all parts, then what stands behind the last value.
+    /// The prefixes of all parts, followed by the suffix after the last value.
     let text: [UInt8]
     let suffixStart: Int
 
-    /// - Returns: Nil where the reduce does anything else.
+    /// Creates a template, or returns nil if the reduce function does anything else.
     init?(_ reduce: Closure) {
         let lambda = reduce.lambda
         guard reduce.captured.isEmpty, let group = lambda.parameters.first,
@@ -75,7 +75,7 @@ struct RecordTemplate: Sendable {
     }
 }
 
-/// The parts of a record that are the same for all keys of a window, as text.
+/// The formatted start and end of a window, which are the same for all of its keys.
 struct WindowTexts: ~Copyable {
     private var window: FiredWindow?
     private(set) var start = ByteBuffer(capacity: 32)
@@ -92,14 +92,14 @@ struct WindowTexts: ~Copyable {
 }
 
 extension RecordTemplate {
-    /// Why the machine must do it.
+    /// An error that forces a fallback to the virtual machine.
     enum Obstacle: Error {
         case unwritable
     }
 
     /// Appends the record of a group.
     ///
-    /// - Throws: Some of it can't be written; what was appended is to be taken back.
+    /// - Throws: An error if part of the record cannot be written. The caller must then discard the partial output.
     func append(
         group: Value,
         window: FiredWindow,
@@ -128,16 +128,16 @@ extension RecordTemplate {
         if value.has(.integer) { return NumberText.append(value.integer, to: &buffer) }
         if value.has(.string) { return ValueJSON.appendString(value.text, to: &buffer) }
         var json = ValueJSON()
-        // A record's values lie one deep in its map.
+        // The values of a record are nested one level deep in its map.
         try json.append(value, to: &buffer, depth: 1)
     }
 
-    /// Appends what stands before a part.
+    /// Appends the text that precedes a part.
     func appendPrefix(of part: Part, to buffer: inout ByteBuffer) {
         self.append(part.prefixStart, part.prefixCount, to: &buffer)
     }
 
-    /// Appends what stands behind the last part.
+    /// Appends the text that follows the last part.
     func appendSuffix(to buffer: inout ByteBuffer) {
         self.append(self.suffixStart, self.text.count - self.suffixStart, to: &buffer)
     }

@@ -1,28 +1,34 @@
-/// The windows that keys have for themselves, with their states: any number a key, each with a time span of its own.
+/// The storage for per-key windows and their states.
 ///
-/// Segments are never moved, and go one by one; their memory comes back when most of what was ever held is gone and the rest
-/// is copied together.
+/// A key can have any number of segments, each with its own time range.
+///
+/// Segments never move and are removed individually. Their memory is reclaimed by compaction once most of the store is
+/// garbage.
 @safe
 struct SegmentStore: ~Copyable {
     struct Segment {
         let key: KeyWords
-        /// Address of the bytes of a long key.
+        /// The address of the bytes of a long key.
         var longKey: UInt
-        /// Milliseconds since 1970; the end is exclusive.
+        /// The start in milliseconds since 1970.
+        ///
+        /// The end is exclusive.
         var start: Int64
         var end: Int64
-        /// Records in it.
+        /// The number of records in the segment.
         var count: Int64 = 0
-        /// How often it was fired: the pane of its next firing.
+        /// The number of times the segment has fired, which is the pane index of its next firing.
         var pane: Int64 = 0
-        /// How often it was fired early, and the records it got since then.
+        /// The number of early firings.
+        ///
+        /// `freshCount` is the number of records since the last one.
         var earlyCount: Int64 = 0
         var freshCount: Int64 = 0
-        /// Whether it was fired as it is: a timer must not fire it again.
+        /// Whether the segment has fired with its current contents, so that a timer must not fire it again.
         var isFired = false
-        /// Tells it from others that had its number before.
+        /// A serial number that distinguishes segments that reuse the same index.
         let serial: Int64
-        /// The next of the same key plus one.
+        /// The index plus one of the key's next segment.
         fileprivate var next: Int
         fileprivate(set) var isLive = true
     }
@@ -33,12 +39,12 @@ struct SegmentStore: ~Copyable {
     private(set) var liveCount = 0
     private var nextSerial: Int64 = 1
 
-    /// The first segment of each key plus one.
+    /// The index plus one of each key's first segment.
     private var short = KeyTable(payloadWordCount: 1, hasAddress: false, slotCount: Self.slotCountInitial)
     private var long = KeyTable(payloadWordCount: 1, hasAddress: true, slotCount: Self.slotCountInitial)
     private var keys = ByteStore(firstChunkBytes: 4 << 10)
 
-    /// States by serial.
+    /// The aggregate states, keyed by serial number.
     private(set) var states: SliceBox
 
     private static let slotCountInitial = 64
@@ -53,7 +59,7 @@ struct SegmentStore: ~Copyable {
             + self.short.bytes + self.long.bytes + self.keys.usedBytes + self.states.table.bytes
     }
 
-    /// Bytes that it will soon take in addition, while it grows.
+    /// The number of additional bytes that the store will soon need in order to grow.
     var growthBytes: Int {
         var growing = max(self.states.table.growthBytes, self.short.growthBytes, self.long.growthBytes)
         if self.free.isEmpty, self.segments.count == self.segments.capacity {
@@ -76,7 +82,7 @@ struct SegmentStore: ~Copyable {
         return unsafe words + 3
     }
 
-    /// The numbers of a key's segments.
+    /// Returns the indices of a key's segments.
     mutating func numbers(of key: KeyWords, longKey: UnsafeRawPointer?) -> [Int] {
         var numbers: [Int] = []
         var next = unsafe Int(self.head(of: key, longKey: longKey)[0])
@@ -87,10 +93,10 @@ struct SegmentStore: ~Copyable {
         return numbers
     }
 
-    /// Adds a segment without states and returns its number.
+    /// Adds a segment without states and returns its index.
     mutating func add(_ key: KeyWords, longKey: UnsafeRawPointer?, start: Int64, end: Int64) -> Int {
         let head = unsafe self.head(of: key, longKey: longKey)
-        // The slot of a long key holds where its bytes are kept.
+        // The slot of a long key holds the address of its bytes.
         let address = unsafe longKey == nil ? 0 : UInt((head - 1)[0])
         let segment = unsafe Segment(
             key: key,
@@ -114,7 +120,9 @@ struct SegmentStore: ~Copyable {
         return number
     }
 
-    /// Removes a segment; its states go when memory is next put in order.
+    /// Removes a segment.
+    ///
+    /// Its states are freed by the next compaction.
     mutating func remove(_ number: Int) {
         let segment = self.segments[number]
         let head = unsafe self.head(of: segment.key, longKey: UnsafeRawPointer(bitPattern: segment.longKey))
@@ -130,14 +138,16 @@ struct SegmentStore: ~Copyable {
         self.liveCount -= 1
     }
 
-    /// Where the states of a segment are, valid until the next segment gets some.
+    /// Returns the states of a segment.
+    ///
+    /// The pointer is valid until states are created for another segment.
     mutating func states(of number: Int) -> UnsafeMutablePointer<UInt64> {
         unsafe self.states.table.states(of: KeyWords(integer: self.segments[number].serial), longKey: nil)
     }
 
-    /// Takes the states of another segment into those of a first one.
+    /// Merges the states of segment `other` into segment `number`.
     mutating func merge(_ other: Int, into number: Int) {
-        // Both exist before either is looked at: making one may move the other.
+        // Create both states before taking pointers, because creating one may move the other.
         _ = unsafe self.states(of: other)
         let target = unsafe self.states(of: number)
         let source = unsafe self.states(of: other)
@@ -145,7 +155,7 @@ struct SegmentStore: ~Copyable {
         unsafe box.mergeWithin(source, into: target)
     }
 
-    /// A row with the key and the states of a segment.
+    /// Returns a row with the key and states of a segment.
     mutating func row(_ number: Int) -> KeyedRow {
         let segment = self.segments[number]
         let states = unsafe self.states(of: number)
@@ -156,7 +166,7 @@ struct SegmentStore: ~Copyable {
         )
     }
 
-    /// Whether most of what is held belongs to nobody.
+    /// Whether most of the stored data belongs to removed segments.
     var isMostlyGarbage: Bool {
         self.states.table.keyCount > 2 * self.liveCount + Self.garbageAllowed
             || self.short.count + self.long.count > 2 * self.liveCount + Self.garbageAllowed
@@ -164,7 +174,7 @@ struct SegmentStore: ~Copyable {
 
     private static let garbageAllowed = 1_024
 
-    /// Copies what is alive together; numbers change, and `body` is told them: old, then new.
+    /// Compacts the live segments and calls `body` with the old and new index of each.
     mutating func compact(_ body: (Int, Int) -> Void) {
         var fresh = SegmentStore(self.layout)
         for number in self.segments.indices where self.segments[number].isLive {
@@ -186,10 +196,10 @@ struct SegmentStore: ~Copyable {
 }
 
 extension SliceBox {
-    /// Merges states of this table into others of it.
+    /// Merges one set of states in this table into another.
     func mergeWithin(_ source: UnsafePointer<UInt64>, into target: UnsafeMutablePointer<UInt64>) {
         let copy = SliceBox(self.table.layout)
-        // Values are read from one table and written to another, so that neither moves under the other's feet.
+        // Merge through a temporary table, because writing to a table can move the values being read from it.
         let middle = unsafe copy.table.states(of: KeyWords(integer: 0), longKey: nil)
         unsafe copy.table.merge(source, of: self.table, into: middle)
         unsafe self.table.merge(middle, of: copy.table, into: target)

@@ -1,6 +1,8 @@
-/// Handing slices over to checkpoints, and taking them back.
+/// Checkpointing and restoring slices.
 extension SlicedWindows {
-    /// The pieces of all slices; `next` numbers new ones.
+    /// Returns the checkpoint pieces of all slices.
+    ///
+    /// `next` returns the ID for a new piece.
     mutating func freeze(_ checkpoint: Int64, next: () -> PieceID) throws(EngineError) -> [StatePiece] {
         var kept: [Int64: Int] = [:]
         for slice in self.slices.all { slice.countPieces(into: &kept) }
@@ -22,7 +24,9 @@ extension SlicedWindows {
         return pieces
     }
 
-    /// What a checkpoint wrote is written anew where less than one in so many of its keys is still somebody's.
+    /// The sparseness threshold.
+    ///
+    /// A checkpoint's data is rewritten if fewer than one in this many of its keys is still live.
     private static var sparseness: Int { 4 }
 
     mutating func settle(_ checkpoint: Int64, isStored: Bool) {
@@ -30,15 +34,15 @@ extension SlicedWindows {
         self.mergesFrom = .min
     }
 
-    /// Merges some keys of layers that belong together.
+    /// Merges up to `limit` keys of layers that can be combined.
     ///
-    /// - Returns: False where there are none.
+    /// - Returns: False if there are no such layers.
     mutating func mergeLayers(limit: Int) -> Bool {
         guard let first = self.mergesFrom else { return false }
         var position = self.slices.position(of: first)
         while position < self.slices.all.endIndex {
             let start = self.slices.all[position].start
-            // What is in the rolling window leaves it as it came.
+            // A slice must leave the rolling window with the same tables with which it entered.
             let isFree = self.slices.all[position].layers.count > 1 && !(self.rolls && self.rolling.hasPassed(start))
             if isFree, self.slices[position].merge(limit: limit) {
                 self.mergesFrom = start
@@ -50,9 +54,9 @@ extension SlicedWindows {
         return false
     }
 
-    /// About so many keys of a slice are about to be restored: its table is made large enough at once, where that fits in memory.
+    /// Records how many keys of a slice will be restored, so that its table can be presized if it fits in memory.
     ///
-    /// The rows of a table come in the order of its slots. One of the same size takes them in one pass over its memory.
+    /// Rows were written in slot order, so a table of the same size is filled in one sequential pass.
     mutating func expect(_ keyCount: Int, slice start: Int64) {
         let bytes = SliceTable.bytes(forKeys: keyCount, of: self.layout)
         guard keyCount > 0, bytes <= self.roomForExpected else { return }
@@ -60,7 +64,7 @@ extension SlicedWindows {
         self.expectedKeys[start, default: 0] += keyCount
     }
 
-    /// The first rows of a slice are about to come, so many of which have long keys: makes room for those that are expected.
+    /// Presizes a slice's table before its first rows are restored, using their proportion of long keys.
     mutating func makeRoom(in box: SliceBox, slice start: Int64, rows: Int, longRows: Int) {
         guard rows > 0, let keyCount = self.expectedKeys.removeValue(forKey: start) else { return }
         let long = Int(Double(keyCount) * Double(longRows) / Double(rows))
@@ -68,12 +72,12 @@ extension SlicedWindows {
         box.table.reserve(short: keyCount - long, long: long)
     }
 
-    /// Whether tables of so many keys fit in what restored slices may take of memory.
+    /// Returns whether tables with these key counts fit in the memory available for restored slices.
     func hasRoom(forTables keyCounts: [Int]) -> Bool {
         keyCounts.reduce(0) { $0 + SliceTable.bytes(forKeys: $1, of: self.layout) } <= self.roomForExpected
     }
 
-    /// Begins a slice that a complete checkpoint holds as these pieces, and whose rows are about to come from there.
+    /// Creates a slice that is about to be restored from these pieces of a completed checkpoint.
     mutating func beginRestoring(_ pieces: [LayeredSlice.StoredPiece], slice start: Int64) {
         self.expect(pieces.reduce(0) { max($0, $1.keyCount) }, slice: start)
         for piece in pieces { self.writtenKeys[piece.id.checkpoint, default: 0] += piece.keyCount }
@@ -81,38 +85,40 @@ extension SlicedWindows {
         self.slices.insert(slice, at: self.slices.position(of: start))
     }
 
-    /// The table that restored rows of a slice go to; nil where none are awaited, or its windows are over.
+    /// Returns the table for a slice's restored rows, or nil if none are expected or its windows have closed.
     mutating func restoringBox(_ start: Int64) -> SliceBox? {
         guard let position = self.slices.position(at: start) else { return nil }
-        // It is about to change.
+        // Use mutating access so that the change is tracked.
         return self.slices[position].openRestoring()
     }
 
-    /// Whether rows of a slice are awaited.
+    /// Returns whether a slice is still being restored.
     func isRestoring(_ start: Int64) -> Bool {
         self.slices.position(at: start).map { self.slices.all[$0].restoringBox != nil } ?? false
     }
 
-    /// All of a piece of a slice was read.
+    /// Records that a piece of a slice has been read in full.
     ///
-    /// Pieces mostly hold the same keys and go into one table. Those of a slice that was on disk don't: where memory is short
-    /// what is there becomes a layer of its own, which can go to disk again.
+    /// Pieces usually contain the same keys and are merged into one table. Pieces of a spilled slice do not, so if
+    /// memory is short, the data restored so far becomes a separate layer that can be spilled again.
     mutating func endRestoring(_ piece: PieceID, slice start: Int64) {
         guard let position = self.slices.position(at: start), self.isRestoring(start) else { return }
         let isFull = self.spill.map { self.bytes > $0.bytesLimit / 4 * 3 } ?? false
         self.slices[position].endRestoring(piece, continuingIn: isFull ? self.makeBox() : nil)
     }
 
-    /// Everything has come that was awaited; `keepsPieces`: Whether later checkpoints may name the pieces that it came as.
+    /// Ends the restore.
+    ///
+    /// `keepsPieces` is whether later checkpoints may reference the restored pieces.
     mutating func endRestoring(keepingPieces keepsPieces: Bool) {
         self.slices.changeAll { $0.endRestoring(keepingPieces: keepsPieces) }
         self.expectedKeys = [:]
         self.mergesFrom = .min
     }
 
-    /// Reads what is before the rows of a ``FrozenSlice``, and their number.
+    /// Reads the header of a ``FrozenSlice``, up to the row count.
     ///
-    /// - Returns: Where the slice begins.
+    /// - Returns: The start of the slice.
     func readHeader(_ reader: inout StateReader) throws -> Int64 {
         guard try reader.number(UInt32.self) == FrozenSlice.magic,
             try reader.number(UInt32.self) == FrozenSlice.version
@@ -124,7 +130,7 @@ extension SlicedWindows {
         return start
     }
 
-    /// A piece of a slice was restored as a whole.
+    /// Records that a piece of a slice was restored in full.
     mutating func noteStored(_ id: PieceID, keyCount: Int, slice start: Int64) {
         self.writtenKeys[id.checkpoint, default: 0] += keyCount
         guard let position = self.slices.position(at: start) else { return }

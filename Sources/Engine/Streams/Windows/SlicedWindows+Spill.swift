@@ -1,9 +1,11 @@
-/// Where windows put what doesn't fit in their share of memory.
+/// The spill destination and memory limit for windows.
 package struct StateSpill: Sendable {
     let store: any SpillStore
 
-    /// Bytes that the tables of one subtask's windows take at most, but for what a checkpoint under way still reads: a
-    /// quarter is theirs in any case.
+    /// The memory limit in bytes for the window tables of one subtask.
+    ///
+    /// Tables that a running checkpoint is reading can cause it to be exceeded, since a quarter is always left for the
+    /// others.
     let bytesLimit: Int
 
     package init(_ store: any SpillStore, bytesLimit: Int) {
@@ -12,24 +14,24 @@ package struct StateSpill: Sendable {
     }
 }
 
-/// What a stage has written to disk because memory was full, whether it is still there or not.
+/// Cumulative statistics on the data that a stage has spilled to disk, including data that has since been deleted.
 package struct StateSpills: Hashable, Sendable {
-    /// Layers of slices, or how often keys were put away.
+    /// The number of spilled slice layers or of rounds of key eviction.
     package var tables = 0
     package var bytes: Int64 = 0
 
     package init() {}
 }
 
-/// Slices on disk.
+/// The spilling of slices to disk.
 ///
-/// Before a window fires that has any part on disk all of it goes there; then it is put together and fired partition by
-/// partition.
+/// A window that is partly on disk is spilled completely before it fires. It is then merged and fired one partition at
+/// a time.
 extension SlicedWindows {
-    /// Moves slices to disk, the largest first, where the tables take more memory than they may, or soon would by growing.
+    /// Spills slices, largest first, if the tables exceed the memory limit or would do so by growing.
     mutating func spillIfLarge() throws(EngineError) {
         guard let spill = self.spill else { return }
-        // There may be hundreds of slices, and each batch changes few.
+        // Check only occasionally, since there may be hundreds of slices and each batch changes only a few.
         guard self.takenBytes >= spill.bytesLimit / Self.looksPerLimit else { return }
         self.takenBytes = 0
         let figures = self.slices.figures
@@ -37,7 +39,7 @@ extension SlicedWindows {
         let limit = max(spill.bytesLimit - lent, spill.bytesLimit / 4)
         let free = (self.rolls ? self.rolling.bytes : 0) + figures.bytesToSpill + figures.growthBytes
         guard free > limit, figures.bytesToSpill > 0 else { return }
-        // Made anew from slices in memory, which from now on not all are.
+        // The rolling window is built from in-memory slices, so spilling invalidates it.
         self.rolling.reset()
         var bytes = figures.bytesToSpill
         for (position, size) in self.slices.largestToSpill where bytes > limit / 2 {
@@ -46,7 +48,9 @@ extension SlicedWindows {
         }
     }
 
-    /// How often memory is looked at while as many bytes come as it may hold: less than what tables keep free for growing.
+    /// The number of memory checks per limit's worth of input.
+    ///
+    /// The interval is less than the tables' headroom for growth.
     static var looksPerLimit: Int { 32 }
 
     private mutating func spill(
@@ -68,19 +72,19 @@ extension SlicedWindows {
         self.slices.positions(from: self.grid.start(ofWindowEnding: end), to: end)
     }
 
-    /// Whether a window lies on disk, if only in part.
+    /// Returns whether any part of a window is on disk.
     func isSpilled(windowEnding end: Int64) -> Bool {
         self.spills.tables > 0
             && self.positions(ofWindowEnding: end).contains { self.slices.all[$0].isSpilled }
     }
 
-    /// Moves what of a window is in memory to disk.
+    /// Spills the parts of a window that are still in memory.
     mutating func spill(windowEnding end: Int64) throws(EngineError) {
         guard let spill = self.spill else { return }
         for position in try self.opened(windowEnding: end) { try self.spill(position, to: spill.store, all: true) }
     }
 
-    /// What the keys of one partition have got in a window that is on disk; nil where there are none.
+    /// Returns the merged states of one partition of a spilled window, or nil if the partition is empty.
     mutating func table(ofPartition partition: Int, windowEnding end: Int64) throws(EngineError) -> SliceBox? {
         var box: SliceBox?
         for position in self.positions(ofWindowEnding: end) {
@@ -94,7 +98,9 @@ extension SlicedWindows {
         return box
     }
 
-    /// A table that has the states of one key in a window, and may have others.
+    /// Returns a table that contains the states of one key in a window.
+    ///
+    /// It may also contain other keys.
     mutating func table(
         of key: KeyWords,
         longKey: UnsafeRawPointer?,
@@ -120,7 +126,7 @@ extension SlicedWindows {
         return box
     }
 
-    /// The same where nothing of the window is on disk.
+    /// Returns a table that contains the states of one key in a window that is entirely in memory.
     private func tableInMemory(
         of key: KeyWords,
         longKey: UnsafeRawPointer?,
@@ -147,13 +153,14 @@ extension SlicedWindows {
         }
     }
 
-    /// Puts together what the rolling window of a key doesn't keep, in the window that is being fired, of which nothing is
-    /// on disk.
+    /// Merges a key's columns that the rolling window does not maintain.
     ///
-    /// - Returns: A table that has these columns of the key: good until the next window, or for some keys more.
+    /// The window must be entirely in memory.
+    ///
+    /// - Returns: A table with these columns of the key, which is reused for further keys until the next window.
     func gathered(_ key: KeyWords, longKey: UnsafeRawPointer?, windowEnding end: Int64) -> SliceBox {
         self.gatherings.areUsed = true
-        // Their rows are in tables since the window was rolled there.
+        // The slices were unpacked into tables when they entered the rolling window.
         let positions = self.positions(ofWindowEnding: end)
         if positions.count == 1, let box = self.slices.all[positions[0]].onlyBox { return box }
         let box = unsafe self.gatherings.box(for: key, longKey: longKey, self.layout)
@@ -161,12 +168,12 @@ extension SlicedWindows {
         return box
     }
 
-    /// Bytes on disk.
+    /// The disk use in bytes.
     var spilledBytes: Int64 { self.slices.figures.storedBytes }
 }
 
 extension SliceTable {
-    /// Adds what a key has here to its states in another table.
+    /// Merges a key's states in this table into its states in another table.
     fileprivate func mergeKey(
         _ key: KeyWords,
         longKey: UnsafeRawPointer?,
@@ -178,24 +185,24 @@ extension SliceTable {
         unsafe box.table.merge(found, of: self, into: states, columns: columns)
     }
 
-    /// Bytes that it will soon take in addition, while it grows.
+    /// The number of additional bytes that the table will soon need in order to grow.
     var growthBytes: Int { max(self.short.growthBytes, self.long.growthBytes) }
 }
 
-/// Where states are put together for one key after the other, so that not each of them needs a table of its own.
+/// A scratch table in which the states of successive keys are merged, to avoid allocating a table for each key.
 ///
-/// Isolation: that of the stage that owns it.
+/// Isolation: the same as that of the owning stage.
 final class Gatherings {
     private var box: SliceBox?
 
-    /// Whether any key needed it.
+    /// Whether any key has needed the table.
     var areUsed = false
 
-    /// Keys in one table, and the bytes it takes, before the next is begun.
+    /// The key count and size at which a new table is started.
     private static let keyLimit = 1_024
     private static let bytesLimit = 1 << 20
 
-    /// A table that doesn't have a key yet.
+    /// Returns a table that does not contain the key yet.
     func box(for key: KeyWords, longKey: UnsafeRawPointer?, _ layout: WindowLayout) -> SliceBox {
         if let box = self.box, box.table.keyCount < Self.keyLimit, box.table.bytes < Self.bytesLimit,
             unsafe box.table.existingStates(of: key, longKey: longKey) == nil
@@ -209,7 +216,7 @@ final class Gatherings {
 }
 
 extension KeyTable {
-    /// Bytes that it will take in addition while it grows, if a few batches of new keys make it.
+    /// The number of additional bytes needed to grow the table, if a few more batches of new keys would trigger that.
     var growthBytes: Int {
         self.count >= self.growthCount - self.growthCount / 8 ? 2 * self.bytes : 0
     }

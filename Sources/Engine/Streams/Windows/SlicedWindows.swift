@@ -1,55 +1,57 @@
 internal import CoreTypes
 internal import WireFormat
 
-/// Tumbling and sliding windows: the tables of their slices, and which windows were fired.
+/// The state of tumbling and sliding windows: the tables of their slices, and which windows have fired.
 struct SlicedWindows: ~Copyable {
     let grid: SliceGrid
     let layout: WindowLayout
     let spill: StateSpill?
 
-    /// What was written to disk so far.
+    /// Statistics on the data spilled so far.
     var spills = StateSpills()
 
-    /// Bytes that were taken, or given to new tables, since somebody looked at how large all of them are.
+    /// The number of bytes received or allocated since the last check of the memory limit.
     var takenBytes = 0
     private let allowedLateness: Int64
 
     /// The slices that a window still needs, oldest first.
     var slices: CountedSlices
 
-    /// Keys that each checkpoint wrote, while a slice names any of its pieces.
+    /// The number of keys that each checkpoint wrote, kept as long as a slice references any of its pieces.
     var writtenKeys: [Int64: Int] = [:]
 
     private var tableExpectation = TableExpectation()
 
-    /// Whether a slice that begins then or later may have got layers that belong together; nil: none has.
+    /// The earliest start of a slice that may have mergeable layers, or nil if no slice has any.
     var mergesFrom: Int64?
 
-    /// Keys that slices are about to get from a checkpoint, and bytes that may be kept free for such.
+    /// The number of keys that each slice expects from a checkpoint, and the memory that may be reserved for them.
     var expectedKeys: [Int64: Int] = [:]
     var roomForExpected: Int
 
-    /// No time at or before this will come, but for late records.
+    /// The current watermark.
+    ///
+    /// Records at or before this time are late.
     private(set) var watermark = WatermarkTracker.none
 
-    /// Every window that ends at or before this was fired.
+    /// The time up to which all windows have fired, by window end.
     private(set) var firedEnd = WatermarkTracker.none
 
-    /// How often the windows of keys were fired behind their time, by window end.
+    /// The number of late firings of each key, by window end.
     private(set) var latePanes: [Int64: SliceBox] = [:]
     var arena = Arena(limitBytes: Self.arenaBytes)
     static let arenaBytes = 64 << 20
 
-    /// What the keys have got in the window that was fired last, where windows are made of several slices.
+    /// The per-key aggregates of the last fired window, if windows consist of several slices.
     var rolling: RollingWindow
     let rolls: Bool
     let gatherings = Gatherings()
 
-    /// Up to which end the windows of each key group were fired before a restart, where that was further for some of them.
+    /// The window end up to which each key group had fired before a restart, if some were further ahead than others.
     private var groupEnds: [Int64] = []
     private var hasRestored = false
 
-    /// Up to which end the windows were fired whose slices are being restored.
+    /// The window end up to which the state that is being restored had fired.
     private(set) var restoredEnd = WatermarkTracker.none
 
     private static let paneLayout = WindowLayout([.records])
@@ -60,7 +62,9 @@ struct SlicedWindows: ~Copyable {
         let box: SliceBox
     }
 
-    /// Without `spill` all slices stay in memory.
+    /// Creates empty windows.
+    ///
+    /// If `spill` is nil, all slices stay in memory.
     init(_ grid: SliceGrid, _ windows: StreamWindows, spill: StateSpill?) {
         self.grid = grid
         self.spill = spill
@@ -70,28 +74,34 @@ struct SlicedWindows: ~Copyable {
         self.layout = windows.layout
         self.rolling = RollingWindow(windows.layout)
         self.rolls = grid.size > grid.slide && windows.takesAggregates
-        // More than all of time is no more.
+        // A lateness larger than the range of valid times makes no difference.
         self.allowedLateness = min(windows.allowedLateness, SliceGrid.timeLimit)
     }
 
-    /// What tables that stay in memory whatever they take may be made for, on a manifest's word.
+    /// The limit on memory that is preallocated from a manifest's key counts if spilling is disabled.
     private static let expectedBytesLimit = 8 << 30
 
-    /// A table that is smaller takes about as much on disk, where its partitions are known in memory.
+    /// The minimum size of a table worth spilling.
+    ///
+    /// A smaller one would need about as much memory for its partition index.
     private static let spilledBytesLeast = 16 << 10
 
-    /// Whether few rows stay as they are, and in memory: not where that is smaller than a slice or two.
+    /// Whether small slices are kept as packed rows, which are never spilled.
+    ///
+    /// This is off for very small memory limits.
     private var packs: Bool { self.spill.map { $0.bytesLimit >= Self.spilledBytesLeast } ?? true }
 
-    /// Bytes in memory.
+    /// The memory use in bytes.
     var bytes: Int { self.slices.figures.bytes + (self.rolls ? self.rolling.bytes : 0) }
 
-    /// Keys in all slices; one in several counts several times.
+    /// The number of keys in all slices.
+    ///
+    /// A key is counted once for each slice that contains it.
     var keyCount: Int { self.slices.figures.keyCount }
 
     // MARK: Rows
 
-    /// Takes rows of a slice.
+    /// Merges a batch of rows into a slice.
     mutating func merge(_ batch: RecordBatch, slice start: Int64) throws(EngineError) {
         self.takenBytes += batch.count
         if !self.pack(batch, slice: start) {
@@ -109,7 +119,7 @@ struct SlicedWindows: ~Copyable {
         .corrupt("can't decode the states of a window: \(error)")
     }
 
-    /// Keeps rows as they are where their slice has few.
+    /// Stores the rows without building a table, or returns false if the slice is too large for that.
     private mutating func pack(_ batch: RecordBatch, slice start: Int64) -> Bool {
         guard self.packs else { return false }
         self.resetRolling(passed: start)
@@ -122,7 +132,7 @@ struct SlicedWindows: ~Copyable {
         return true
     }
 
-    /// Takes a table of a slice, which nobody else changes any more.
+    /// Takes ownership of a table and merges it into a slice.
     mutating func merge(_ box: SliceBox, slice start: Int64) throws(EngineError) {
         self.resetRolling(passed: start)
         if let position = self.slices.position(at: start) {
@@ -149,7 +159,9 @@ struct SlicedWindows: ~Copyable {
         try self.spillIfLarge()
     }
 
-    /// Whether slices needn't be one table each: where the results of keys are put together from them, each would cost.
+    /// Whether a slice may consist of several tables.
+    ///
+    /// Each extra table slows down results that are merged per key.
     private var takesLayers: Bool { self.rolls && !self.gatherings.areUsed }
 
     private mutating func insert(_ slice: LayeredSlice) {
@@ -173,7 +185,7 @@ struct SlicedWindows: ~Copyable {
         }
     }
 
-    /// Takes so many rows of a snapshot, but for those of a hash that isn't `wanted`.
+    /// Merges `count` rows from a snapshot, skipping keys whose hash is not `wanted`.
     mutating func merge(
         _ reader: inout StateReader,
         rows count: UInt32,
@@ -187,7 +199,7 @@ struct SlicedWindows: ~Copyable {
         }
     }
 
-    /// The table of the slice that begins at a time, made where there is none: it is about to change.
+    /// Returns the table of the slice with the given start for modification, creating the slice if necessary.
     mutating func slice(_ start: Int64) throws(EngineError) -> SliceBox {
         self.resetRolling(passed: start)
         if let position = self.slices.position(at: start) { return try self.opened(position) }
@@ -196,7 +208,7 @@ struct SlicedWindows: ~Copyable {
         return box
     }
 
-    /// A slice is about to change or to come that the rolling window has passed.
+    /// Resets the rolling window if it has already passed a slice that is about to be added or changed.
     private mutating func resetRolling(passed start: Int64) {
         if self.rolls, self.rolling.hasPassed(start) { self.rolling.reset() }
     }
@@ -212,7 +224,7 @@ struct SlicedWindows: ~Copyable {
         return box
     }
 
-    /// Puts the rows of a slice that has few into a table.
+    /// Moves the packed rows of a small slice into a table.
     private mutating func unpack(
         _ position: CountedSlices.Index,
         _ expectation: TableExpectation = TableExpectation()
@@ -226,7 +238,7 @@ struct SlicedWindows: ~Copyable {
         }
     }
 
-    /// Where the slices of a window lie, whose rows are in tables or on disk from now on.
+    /// Unpacks the slices of a window and returns their positions.
     mutating func opened(windowEnding end: Int64) throws(EngineError) -> [CountedSlices.Index] {
         let positions = self.slices.positions(from: self.grid.start(ofWindowEnding: end), to: end)
         for position in positions { try self.unpack(position) }
@@ -237,14 +249,14 @@ struct SlicedWindows: ~Copyable {
 
     mutating func advance(to watermark: Int64) { self.watermark = max(self.watermark, watermark) }
 
-    /// The end of the next window that the watermark has passed and that holds anything; nil where there is none.
+    /// Returns the end of the next non-empty window that the watermark has passed, or nil if there is none.
     mutating func nextDueEnd() -> Int64? {
         guard self.watermark != WatermarkTracker.none else { return nil }
         let limit = self.watermark == WatermarkTracker.end ? WatermarkTracker.end : self.watermark + 1
         var end: Int64
         if self.firedEnd == WatermarkTracker.none {
             guard let first = self.slices.first else {
-                // A record that comes now is late, as it is where others were in time.
+                // Records that arrive from now on are late, just as if the windows had contained data and fired.
                 if limit != WatermarkTracker.end { self.firedEnd = limit }
                 return nil
             }
@@ -263,7 +275,7 @@ struct SlicedWindows: ~Copyable {
         return nil
     }
 
-    /// The end of the first window that holds anything and wasn't fired, whether the watermark has passed it or not.
+    /// The end of the first non-empty window that has not fired, regardless of the watermark.
     var nextOpenEnd: Int64? {
         guard let first = self.slices.first else { return nil }
         var end = self.grid.firstWindowEnd(holding: first.start)
@@ -274,7 +286,7 @@ struct SlicedWindows: ~Copyable {
         return start < end ? end : self.grid.firstWindowEnd(holding: start)
     }
 
-    /// What the keys of a window have got that isn't on disk: the table of its only slice, or a merged one.
+    /// Returns the in-memory states of a window, either as the table of its only slice or as a merged table.
     mutating func table(ofWindowEnding end: Int64) throws(EngineError) -> SliceBox {
         let positions = try self.opened(windowEnding: end)
         if positions.count == 1 { return self.settled(positions[0]) }
@@ -290,7 +302,7 @@ struct SlicedWindows: ~Copyable {
         return self.slices[position].settled { SliceBox(layout) }
     }
 
-    /// Moves the rolling window to the one that ends then.
+    /// Advances the rolling window to the window with the given end.
     mutating func roll(toWindowEnding end: Int64) throws(EngineError) {
         let positions = try self.opened(windowEnding: end)
         self.rolling.leaveAll(before: positions.first.map { self.slices.all[$0].start } ?? .max)
@@ -309,7 +321,7 @@ struct SlicedWindows: ~Copyable {
         }
     }
 
-    /// The window that ends then was fired: the slices that only it and others before it needed are forgotten.
+    /// Records that a window has fired, and removes the slices that no later window needs.
     mutating func noteFired(_ end: Int64) {
         self.firedEnd = max(self.firedEnd, end)
         while let start = self.slices.first?.start, self.grid.lastWindowEnd(holding: start) <= self.firedEnd,
@@ -319,7 +331,7 @@ struct SlicedWindows: ~Copyable {
         }
     }
 
-    /// Forgets the slices that no window needs any more, late records considered.
+    /// Removes the slices that no window needs any more, taking the allowed lateness into account.
     mutating func dropPassed() {
         guard self.watermark != WatermarkTracker.none else { return }
         if let furthest = self.groupEnds.max(), furthest <= self.firedEnd { self.groupEnds = [] }
@@ -338,12 +350,12 @@ struct SlicedWindows: ~Copyable {
         if let box = self.slices.removeFirst().layers.first?.box { self.tableExpectation.learn(from: box.table) }
     }
 
-    /// Whether every window that a time belongs to is past its end and the allowed lateness.
+    /// Returns whether every window that contains a time is past its end plus the allowed lateness.
     private func isPassed(_ time: Int64) -> Bool {
         self.isPassed(end: self.grid.lastWindowEnd(holding: time), at: self.watermark)
     }
 
-    /// The same for a key of this hash.
+    /// Returns whether every window that contains a time has expired for keys with this hash.
     func isPassed(_ time: Int64, hash: UInt64) -> Bool {
         self.isPassed(end: self.grid.lastWindowEnd(holding: time), at: self.watermark(hash: hash))
     }
@@ -355,13 +367,13 @@ struct SlicedWindows: ~Copyable {
 
     // MARK: Late records
 
-    /// Whether windows of a slice may have been fired.
+    /// Returns whether any window that contains a slice may have fired.
     func mayBeLate(_ start: Int64) -> Bool {
         let fired = max(self.firedEnd, self.groupEnds.max() ?? WatermarkTracker.none)
         return self.watermark == WatermarkTracker.end || self.grid.firstWindowEnd(holding: start) <= fired
     }
 
-    /// The ends of the windows of a time that were fired for a key of this hash, and may be fired again.
+    /// Returns the ends of the windows containing a time that have fired for keys with this hash and can fire again.
     func firedEnds(holding time: Int64, hash: UInt64) -> [Int64] {
         let firedEnd = max(self.firedEnd, self.groupEnd(hash))
         guard firedEnd != WatermarkTracker.none else { return [] }
@@ -376,7 +388,7 @@ struct SlicedWindows: ~Copyable {
         return ends
     }
 
-    /// The ends of the windows of a time that weren't fired for a key of this hash.
+    /// Returns the ends of the windows containing a time that have not fired for keys with this hash.
     func openEnds(holding time: Int64, hash: UInt64) -> [Int64] {
         let fired = max(self.firedEnd, self.groupEnd(hash))
         let last = self.grid.lastWindowEnd(holding: time)
@@ -389,7 +401,7 @@ struct SlicedWindows: ~Copyable {
         return ends
     }
 
-    /// Counts a late firing of a key: 1 for its first.
+    /// Counts a late firing of a key and returns its pane index, starting at 1.
     mutating func nextLatePane(of key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) -> Int64 {
         let box = self.latePanes[end] ?? SliceBox(Self.paneLayout)
         self.latePanes[end] = box
@@ -401,14 +413,14 @@ struct SlicedWindows: ~Copyable {
     // MARK: Snapshots
 
     mutating func restore(watermark: Int64, firedEnd: Int64) {
-        // Subtasks that were cut apart or put together come from different places: what is certain for all is the least.
+        // After rescaling, state comes from subtasks with different progress, and only the minimum holds for all keys.
         self.watermark = self.hasRestored ? min(self.watermark, watermark) : watermark
         self.firedEnd = self.hasRestored ? min(self.firedEnd, firedEnd) : firedEnd
         self.hasRestored = true
         self.restoredEnd = firedEnd
     }
 
-    /// Windows of a key group that is restored were fired up to this end, whatever is certain for others.
+    /// Records the window end up to which a restored key group had fired, independently of other groups.
     mutating func noteRestored(_ group: Int, firedEnd: Int64) {
         if self.groupEnds.isEmpty {
             self.groupEnds = Array(repeating: WatermarkTracker.none, count: CompiledStream.keyGroupCount)
@@ -416,7 +428,7 @@ struct SlicedWindows: ~Copyable {
         self.groupEnds[group] = max(self.groupEnds[group], firedEnd)
     }
 
-    /// The key groups whose windows were fired further than is certain for all.
+    /// The key groups whose windows have fired beyond the common `firedEnd`.
     var furtherGroupEnds: [(group: Int, end: Int64)] {
         self.groupEnds.enumerated().filter { $0.element > self.firedEnd }.map { (group: $0.offset, end: $0.element) }
     }
@@ -434,12 +446,12 @@ struct SlicedWindows: ~Copyable {
         return end == WatermarkTracker.none ? self.watermark : max(self.watermark, end - 1)
     }
 
-    /// Whether the window that ends then was fired for a key of this hash before a restart.
+    /// Returns whether the window with this end had fired before a restart for keys with this hash.
     func wasFired(_ end: Int64, hash: UInt64) -> Bool {
         !self.groupEnds.isEmpty && end <= self.groupEnd(hash)
     }
 
-    /// Whether these can be times of windows: arithmetic on them can't overflow.
+    /// Returns whether the times are in the valid range for windows, so that arithmetic on them cannot overflow.
     static func arePossible(watermark: Int64, firedEnd: Int64) -> Bool {
         let times = -4 * SliceGrid.timeLimit...4 * SliceGrid.timeLimit
         let isTime =
@@ -447,13 +459,13 @@ struct SlicedWindows: ~Copyable {
         return isTime && (firedEnd == WatermarkTracker.none || times.contains(firedEnd))
     }
 
-    /// Whether a slice of a window begins at a time.
+    /// Returns whether a time is the start of a slice that belongs to a window.
     func isSlice(_ start: Int64) -> Bool {
         (-2 * SliceGrid.timeLimit...SliceGrid.timeLimit).contains(start)
             && (!self.grid.isEven || self.grid.sliceStart(of: start) == start && self.grid.contains(start))
     }
 
-    /// Whether a window ends at a time.
+    /// Returns whether a time is the end of a window.
     func isWindowEnd(_ end: Int64) -> Bool {
         (-2 * SliceGrid.timeLimit...2 * SliceGrid.timeLimit).contains(end)
             && (!self.grid.isEven || self.grid.windowEnd(after: end - 1) == end)

@@ -1,9 +1,9 @@
-/// Which piece of state it is: written once, and named by every later checkpoint that holds it.
+/// The identifier of a piece of state, which is written once and referenced by every later checkpoint that includes it.
 package struct PieceID: Hashable, Sendable, Comparable {
-    /// The checkpoint it was written for.
+    /// The checkpoint for which the piece was written.
     package let checkpoint: Int64
 
-    /// Its place among the pieces that a subtask wrote then.
+    /// The index among the pieces that the subtask wrote for that checkpoint.
     package let index: Int
 
     package init(checkpoint: Int64, index: Int) {
@@ -16,15 +16,15 @@ package struct PieceID: Hashable, Sendable, Comparable {
     }
 }
 
-/// State that doesn't change any more until its checkpoint is settled: any thread may encode it meanwhile.
+/// State that is immutable until its checkpoint is settled, so that any thread can encode it in the meantime.
 package protocol FrozenState: Sendable {
-    /// Hands the encoding over in chunks, each of which can be restored by itself.
+    /// Encodes the state in chunks that can be restored independently.
     ///
-    /// - Throws: What `write` does, and a ``SpillError`` where state on disk can't be read.
+    /// - Throws: Any error from `write`, or a ``SpillError`` if spilled state cannot be read.
     func encode(_ write: ([UInt8]) throws -> Void) throws
 }
 
-/// State that was encoded already, in chunks each of which can be restored by itself.
+/// State that has already been encoded, in chunks that can be restored independently.
 package struct EncodedState: FrozenState {
     package let chunks: [[UInt8]]
 
@@ -37,15 +37,15 @@ package struct EncodedState: FrozenState {
     }
 }
 
-/// A part of a stage's state, under a name of the stage's own.
+/// A part of a stage's state, with a name that the stage chooses.
 ///
-/// Several pieces of one name are restored in their order: each holds what was added behind those before it.
+/// Pieces with the same name are restored in order, and each contains what was added after the previous one.
 package struct StatePiece: Sendable {
     package let name: String
     package let id: PieceID
     package let keyCount: Int
 
-    /// Nil: a complete checkpoint holds it.
+    /// The data to write, or nil if a completed checkpoint already contains it.
     package let content: (any FrozenState)?
 
     package init(name: String, id: PieceID, keyCount: Int, content: (any FrozenState)?) {
@@ -56,14 +56,16 @@ package struct StatePiece: Sendable {
     }
 }
 
-/// What a stage hands over at a barrier; whoever gets it settles it, stored or not, before the stage hands over the next.
+/// The state that a stage captures at a barrier.
+///
+/// The receiver must settle it, whether or not it was stored, before the stage takes the next snapshot.
 package struct StageSnapshot: Sendable {
-    /// In the order in which they are restored.
+    /// The pieces, in restore order.
     package let pieces: [StatePiece]
     package let keyCount: Int
     package let watermark: Int64
 
-    /// Of a stage that has come to its end.
+    /// The empty snapshot of a stage that has finished.
     package static let nothing = StageSnapshot(pieces: [], keyCount: 0, watermark: WatermarkTracker.none)
 
     package init(pieces: [StatePiece], keyCount: Int, watermark: Int64) {

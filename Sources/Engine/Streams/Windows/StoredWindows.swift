@@ -1,41 +1,42 @@
 internal import JobPlan
 internal import WireFormat
 
-/// The windows that keys have for themselves, once they don't fit in memory: those of a key are its state in a
-/// ``TieredStateStore``.
+/// The storage for per-key windows that no longer fit in memory.
 ///
-/// While something happens to a key its windows are made anew in a ``KeyedWindows`` that has no other key's.
+/// A key's windows are its state in a ``TieredStateStore``.
 ///
-/// | bytes of a state | what, little endian                                                        |
+/// While a key is being processed, its windows are loaded into a ``KeyedWindows`` that contains no other keys.
+///
+/// | bytes of a state | field, little-endian                                                       |
 /// | ---------------- | -------------------------------------------------------------------------- |
-/// | i64              | when the first timer of the key is due, or the largest number: it has none |
-/// | each window      | ``WindowFigures``; u32 length, states; the oldest first                    |
+/// | i64              | the due time of the key's first timer, or the maximum value if it has none |
+/// | each window      | ``WindowFigures``; u32 length, states; oldest first                        |
 ///
-/// ## Order of calls
-/// `load` or `nextDue`, then `save` of the same key, before anything of another.
+/// ## Call sequence
+/// Call `load` or `nextDue`, then `save` for the same key, before working on another key.
 ///
-/// Isolation: that of the stage that owns it.
+/// Isolation: the same as that of the owning stage.
 final class StoredWindows {
     private var store: TieredStateStore
     private var pieces = KeyedPieces()
     private let layout: WindowLayout
 
-    /// When the first timer of the key is due that is in memory.
+    /// The due time of the first timer of the currently loaded key.
     private var dueAt = StoredWindows.never
     private var state = ByteBuffer()
 
     /// The bytes of a key whose timer was due.
     private var dueKey = ByteBuffer()
 
-    /// Keys that have got something since windows were last fired that fire every so often; nil where none do.
+    /// The keys that have received data since the last periodic early firing, or nil if there is no such trigger.
     private var changedKeys: SliceBox?
 
     private static let never = Int64.max
 
-    /// When windows are due that only the end of the input fires.
+    /// The due time of windows that fire only at the end of the input.
     private static let endOfInput = 4 * SliceGrid.timeLimit
 
-    /// Bytes of state that buffers keep.
+    /// The buffer capacity in bytes that is retained for reuse.
     private static let bufferBytesLimit = 1 << 20
 
     init(_ spill: KeyedSpill, _ windows: StreamWindows) {
@@ -53,7 +54,7 @@ final class StoredWindows {
 
     // MARK: Checkpoints
 
-    /// The pieces of a checkpoint, those that are new numbered from an index on.
+    /// Returns the pieces for a checkpoint, numbering the new ones from `firstIndex`.
     func freeze(_ checkpoint: Int64, firstIndex: Int) throws(EngineError) -> [StatePiece] {
         try self.spilling { store throws(SpillError) in
             try self.pieces.freeze(&store, checkpoint, firstIndex: firstIndex)
@@ -68,7 +69,7 @@ final class StoredWindows {
         }
     }
 
-    /// Forgets the windows of a key, none of which are in memory.
+    /// Removes the windows of a key, which must not be loaded.
     func removeAll(of key: StateKey) throws(EngineError) {
         try self.spilling { store throws(SpillError) in
             try store.fetch(key)
@@ -88,7 +89,7 @@ final class StoredWindows {
 
     // MARK: One key
 
-    /// Makes the windows of a key anew where no other's are.
+    /// Loads the windows of a key into `windows`, which must not contain any other key.
     func load(_ key: StateKey, into windows: inout KeyedWindows) throws(EngineError) {
         try self.spilling { store throws(SpillError) in try store.fetch(key) }
         self.dueAt = Self.never
@@ -100,9 +101,9 @@ final class StoredWindows {
         }
     }
 
-    /// Adds windows as they were written.
+    /// Decodes a key's stored windows and adds them to `windows`.
     ///
-    /// - Returns: When the first timer of their key was due then.
+    /// - Returns: The stored due time of the key's first timer.
     @discardableResult
     static func read(
         _ state: Bytes,
@@ -118,7 +119,7 @@ final class StoredWindows {
         return dueAt
     }
 
-    /// Writes the windows of a key down, and forgets them in memory.
+    /// Stores the windows of a key and removes them from `windows`.
     func save(_ key: StateKey, from windows: inout KeyedWindows) throws(EngineError) {
         let numbers = unsafe windows.store.numbers(of: key.words, longKey: key.longKey)
         try self.write(numbers, of: key, &windows)
@@ -128,7 +129,7 @@ final class StoredWindows {
     }
 
     private func write(_ numbers: [Int], of key: StateKey, _ windows: inout KeyedWindows) throws(EngineError) {
-        // Behind the end of the input nothing comes any more.
+        // No records arrive after the end of the input, so nothing needs to be kept.
         guard !numbers.isEmpty, windows.watermark != WatermarkTracker.end else {
             return self.store.removeState(of: key)
         }
@@ -139,7 +140,7 @@ final class StoredWindows {
         }
         self.state.removeAll(capacityLimit: Self.bufferBytesLimit)
         self.state.append(littleEndian: self.dueAt)
-        // They are chained with the newest first.
+        // The segments are linked newest first.
         for number in numbers.reversed() {
             WindowFigures(windows.store[number]).append(to: &self.state)
             let start = self.state.count
@@ -148,18 +149,18 @@ final class StoredWindows {
             self.state.replace(at: start, littleEndian: UInt32(self.state.count - start - 4))
         }
         guard self.state.count <= ProcessLimits.stateBytes else { throw .spill(.windowsTooLarge(self.state.count)) }
-        // Nothing is dropped for its age: when it was written doesn't matter.
+        // These states never expire, so the write time is irrelevant.
         self.store.setState(of: key, to: self.state.bytes, writtenAt: 0)
         if numbers.contains(where: { windows.store[$0].freshCount > 0 }) { self.noteChanged(key) }
     }
 
-    /// When a window is to be looked at again if nothing comes.
+    /// Returns the time at which a window must be checked again if no more records arrive.
     private func dueTime(of segment: SegmentStore.Segment, _ windows: borrowing KeyedWindows) -> Int64 {
         switch windows.kind {
         case .session:
             let end = segment.end - 1
             if segment.isFired { return end + windows.allowedLateness }
-            // What late records have changed waits until time moves.
+            // A window that late records have changed waits until the watermark advances.
             return windows.watermark == WatermarkTracker.none ? end : max(end, windows.watermark + 1)
         case .global: return segment.isFired ? Self.never : Self.endOfInput
         case .count, .sliced: return Self.never
@@ -168,7 +169,7 @@ final class StoredWindows {
 
     // MARK: Many keys
 
-    /// Takes the windows of all keys, which are in memory until then.
+    /// Moves the windows of all keys from `windows` into this store.
     func takeAll(of windows: inout KeyedWindows) throws(EngineError) {
         for number in windows.store.segments.indices where windows.store[number].isLive {
             let segment = windows.store[number]
@@ -182,9 +183,9 @@ final class StoredWindows {
         windows.forgetAll()
     }
 
-    /// Loads the windows of the next key of which some are due; nil where there is none.
+    /// Loads the windows of the next key that has a window due.
     ///
-    /// - Returns: The key, good until the next call.
+    /// - Returns: The key, which is valid until the next call, or nil if no window is due.
     func nextDue(into windows: inout KeyedWindows) throws(EngineError) -> StateKey? {
         let watermark = windows.watermark
         let timer = try self.spilling { store throws(SpillError) in try store.nextTimer(upTo: watermark) }
@@ -204,7 +205,7 @@ final class StoredWindows {
         _ = unsafe keys.table.states(of: key.words, longKey: key.longKey)
     }
 
-    /// The keys that have got something since this was last asked.
+    /// Returns the keys that have received data since the last call.
     func takeChangedKeys() -> SliceBox {
         let fresh = SliceBox(Self.changedLayout)
         guard let keys = self.changedKeys else { return fresh }

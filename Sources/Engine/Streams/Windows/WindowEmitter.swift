@@ -3,15 +3,15 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WireFormat
 
-/// How a stream's reduce is called.
+/// The calling convention of a stream's reduce function.
 enum WindowCall: Sendable {
-    /// With the key and the sequence of its values: the chain of the layout's only column.
+    /// The function takes the key and the sequence of its values, which is the list in the layout's only column.
     case general(FunctionIndex)
-    /// With the key and the columns' results.
+    /// The function takes the key and the result of each column.
     case aggregates(FunctionIndex)
 }
 
-/// Runs a stream's reduce over one key and window after the other.
+/// An evaluator that runs a stream's reduce function for each key of each fired window.
 struct WindowEmitter: ~Copyable {
     private let call: WindowCall
     private let layout: WindowLayout
@@ -21,16 +21,16 @@ struct WindowEmitter: ~Copyable {
     private(set) var rejectedCount = 0
     private var examples = RejectedExamples()
 
-    /// What the columns of a key of the rolling window come to.
+    /// A buffer for the column results of one key of the rolling window.
     private var results: [Value] = []
 
-    /// Nil where the machine runs the reduce.
+    /// The fast path for the reduce function, or nil if the virtual machine must run it.
     private let template: RecordTemplate?
 
-    /// Records that are put together without looking at one after the other.
+    /// The fast writer that produces the records of a window in bulk.
     private var lines: RecordLines
 
-    /// Lines for the dead-letter sink, to be taken; nil where there is none.
+    /// The pending lines for the dead-letter sink, or nil if there is no such sink.
     let deadLetters: OutputBlock?
 
     init(
@@ -50,20 +50,20 @@ struct WindowEmitter: ~Copyable {
         self.machine = machine
     }
 
-    /// The first groups that were left out.
+    /// The first groups that were rejected.
     var rejectedExamples: [RejectedRecord] { self.examples.records }
 
-    /// Many keys of a window follow, whose results lie there.
+    /// Prepares to write many keys of a window whose results are at the given locations.
     ///
-    /// - Returns: Whether ``writeLine(of:)`` may write them.
+    /// - Returns: Whether ``writeLine(of:)`` can be used for them.
     mutating func beginLines(of window: FiredWindow, _ numbers: [WholeNumber]?) -> Bool {
         guard let numbers else { return false }
         return self.lines.begin(window, numbers)
     }
 
-    /// Writes the record of a key; it is behind all others when ``endLines()`` was called.
+    /// Buffers the record of a key, which is appended to the output when ``endLines()`` is called.
     ///
-    /// - Returns: False, and nothing is written, where it is to be reduced.
+    /// - Returns: False, without writing anything, if the reduce function must be run instead.
     @inline(__always)
     mutating func writeLine(of row: KeyedRow) -> Bool {
         guard unsafe self.lines.append(row.key, row.payload.assumingMemoryBound(to: UInt64.self)) else { return false }
@@ -73,7 +73,7 @@ struct WindowEmitter: ~Copyable {
 
     mutating func endLines() { self.lines.flush(to: self.machine.host.output) }
 
-    /// Reduces a key whose states are these.
+    /// Runs the reduce function for the key and states in a row.
     mutating func reduce(_ row: KeyedRow, of table: borrowing SliceTable, in window: FiredWindow) throws(EngineError) {
         let key = try self.begin(row, in: window)
         let states = unsafe row.payload.assumingMemoryBound(to: UInt64.self)
@@ -99,7 +99,7 @@ struct WindowEmitter: ~Copyable {
         }
     }
 
-    /// - Returns: False where the machine must do it.
+    /// Writes a record from the template, or returns false if the virtual machine must produce it.
     @inline(__always)
     private mutating func write(
         _ template: RecordTemplate,
@@ -124,7 +124,7 @@ struct WindowEmitter: ~Copyable {
         }
     }
 
-    /// Reduces a key of the rolling window.
+    /// Runs the reduce function for a key of the rolling window.
     mutating func reduce(
         _ row: KeyedRow,
         of windows: borrowing SlicedWindows,
@@ -158,7 +158,7 @@ struct WindowEmitter: ~Copyable {
         }
     }
 
-    /// - Returns: False where the machine must do it.
+    /// Writes a record from the template and `results`, or returns false if the virtual machine must produce it.
     private mutating func writeResults(_ template: RecordTemplate) -> Bool {
         do {
             try self.machine.host.write(template) { self.results[$0] }
@@ -186,7 +186,7 @@ struct WindowEmitter: ~Copyable {
         (self.machine.host.output.count, self.machine.host.alerts.count)
     }
 
-    /// Takes back what a group emitted that failed, and stops or goes on as the policy says.
+    /// Discards the output of a failed group, then throws or continues according to the error policy.
     private mutating func reject(
         _ key: Value,
         _ error: EvaluationError,
@@ -204,7 +204,7 @@ struct WindowEmitter: ~Copyable {
 }
 
 extension SliceTable {
-    /// What the aggregate of a column comes to.
+    /// Returns the final value of a column's aggregate.
     func result(
         of column: WindowLayout.Column,
         _ states: UnsafePointer<UInt64>,
@@ -307,7 +307,7 @@ extension SliceTable {
         }
     }
 
-    /// Puts values in order, the largest first, where that is done at once.
+    /// Sorts a short list of integers in descending order, or returns false if the list is long or has other values.
     private static func sortFewIntegers(_ elements: Elements, _ count: Int) -> Bool {
         guard count <= 64, (0..<count).allSatisfy({ elements[$0].has(.integer) }) else { return false }
         for place in 0..<count {
@@ -322,7 +322,7 @@ extension SliceTable {
         return true
     }
 
-    /// In the order of `sort`.
+    /// Returns the values in the order of `sort`.
     private static func sorted(
         _ elements: Elements,
         _ column: WindowLayout.Column,

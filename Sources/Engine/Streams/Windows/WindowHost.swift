@@ -2,17 +2,19 @@ internal import ConnectorKit
 internal import FluentSyntax
 internal import JobPlan
 
-/// The window that a reduce is called for.
+/// The window for which a reduce function is called.
 struct FiredWindow: Equatable {
-    /// Milliseconds since 1970; the end is exclusive.
+    /// The start in milliseconds since 1970.
+    ///
+    /// The end is exclusive.
     var start: Int64 = 0
     var end: Int64 = 0
 
-    /// 0 on time, 1, 2, … behind that, negative before it.
+    /// The pane index: 0 for the on-time firing, 1, 2, … for late firings, and negative for early firings.
     var pane: Int64 = 0
 }
 
-/// The world of a stream's reduce: takes what it emits and what it alerts, and feeds it the values of its key.
+/// The host of a stream's reduce function, which supplies the values of its key and collects its output and alerts.
 struct WindowHost: ~Copyable, MachineHost {
     let output = OutputBlock()
     let alerts = OutputBlock()
@@ -22,7 +24,9 @@ struct WindowHost: ~Copyable, MachineHost {
     var window = FiredWindow()
     var groupKey = Value.nil
 
-    /// The values of the group, for a reduce that reads them: from the first, and where it is.
+    /// The start of the group's values, for a reduce function that iterates over them.
+    ///
+    /// `nextValue` is the current position.
     private var firstValue = ValueChain(address: 0)
     private var nextValue = ValueChain(address: 0)
 
@@ -31,15 +35,15 @@ struct WindowHost: ~Copyable, MachineHost {
         self.jobName = jobName
     }
 
-    /// Whether ``write(_:column:)`` gives what the machine would.
+    /// Whether ``write(_:column:)`` produces the same output as the virtual machine.
     var takesTemplates: Bool { self.messages.formatter.writesMapsAsJSON && !self.messages.writesHeaders }
 
-    /// Whether records that are alike may be written as ``RecordLines``.
+    /// Whether uniform records can be written as ``RecordLines``.
     var takesLines: Bool { self.messages.formatter.writesRecordLines }
 
-    /// Writes the record of the group, whose columns `column` gives.
+    /// Writes the record of the current group, using `column` to get its results.
     ///
-    /// - Throws: The machine must do it; nothing was written.
+    /// - Throws: An error if the virtual machine must produce the record. Nothing is written in that case.
     @inline(__always)
     mutating func write(_ template: RecordTemplate, column: (Int) throws -> Value) throws {
         self.texts.set(self.window)
@@ -97,7 +101,7 @@ struct WindowHost: ~Copyable, MachineHost {
         }
     }
 
-    /// One JSON line: `time` (the window's end), `job`, `window`, `arguments`.
+    /// Writes an alert as one JSON line with the fields `time` (the window's end), `job`, `window` and `arguments`.
     private func alert(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) {
         let window = self.window
         try AlertLine.append(

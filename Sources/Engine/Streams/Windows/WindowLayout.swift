@@ -1,29 +1,31 @@
 internal import FluentSyntax
 package import JobPlan
 
-/// How the aggregates of a key and slice lie in the payload of its table slot: some 64-bit words each.
+/// The layout of a key's aggregate states in its table slot.
 ///
-/// | state    | words                                                    | of                              |
+/// Each state takes a few 64-bit words.
+///
+/// | state    | words                                                    | used by                         |
 /// | -------- | -------------------------------------------------------- | ------------------------------- |
 /// | counter  | number of records                                        | `count`                         |
-/// | number   | integer so far, number of values, address of a state     | `sum`, `min`, `max`, `mean`     |
+/// | number   | running integer, number of values, address of a state    | `sum`, `min`, `max`, `mean`     |
 /// | ordered  | time, address of a value                                 | `first`, `last`                 |
-/// | chain    | address of the first value, of the last, number          | `collect`, `quantile`           |
+/// | chain    | address of the first value, address of the last, count   | `collect`, `quantile`           |
 /// | ranked   | see ``SliceTable/addRanked(_:_:to:limit:)``              | `top`                           |
-/// | distinct | number of values, number of the key, newest of its values | `count-distinct`               |
-/// | sketch   | address of registers                                     | `count-distinct-approx`         |
-/// | span     | whether there is one, its earliest and latest time       | a window of all time            |
+/// | distinct | number of values, number of the key, newest value        | `count-distinct`                |
+/// | sketch   | address of the registers                                 | `count-distinct-approx`         |
+/// | span     | whether it is set, earliest time, latest time            | a global window                 |
 ///
-/// All zero is the state of nothing.
+/// A state of all zeros is empty.
 package struct WindowLayout: Sendable {
     enum Storage: Sendable {
         case counter
         case number
         case ordered(takesLast: Bool)
         case chain
-        /// Of so many values at least.
+        /// A top-N list that keeps at least this many values.
         case ranked(Int)
-        /// The number says which of the table's sets.
+        /// A distinct count that uses the table's set with this index.
         case distinct(Int)
         case sketch
         case span
@@ -32,14 +34,14 @@ package struct WindowLayout: Sendable {
     struct Column: Sendable {
         let aggregate: WindowAggregate
         let storage: Storage
-        /// Its first word in the payload.
+        /// The offset of the column's first word in the payload.
         let offset: Int
     }
 
-    /// Those that the reduce gets, then ``span``.
+    /// The columns that are passed to the reduce function, followed by ``span``.
     let columns: [Column]
 
-    /// Where the times are between which a key has got something, where anybody wants them.
+    /// The column that tracks a key's earliest and latest event time, or nil if it is not needed.
     let span: Column?
     let wordCount: Int
     let distinctCount: Int
@@ -47,12 +49,14 @@ package struct WindowLayout: Sendable {
     /// Whether any state depends on the times of records.
     let needsTimes: Bool
 
-    /// What holds the values themselves, in the order they came, for a reduce that reads them.
+    /// The layout that collects the raw values in arrival order, for a reduce function that iterates over them.
     package static let values = WindowLayout(
         [WindowAggregate(.collect, column: 0, skipsNil: false, range: SourceRange(start: 0, end: 0))]
     )
 
-    /// `keepsSpan`: Whether the window of a key is as long as it has got anything.
+    /// Creates a layout.
+    ///
+    /// `keepsSpan` is whether a key's window bounds are the time range of its records.
     package init(_ aggregates: [WindowAggregate], keepsSpan: Bool = false) {
         var columns: [Column] = []
         var offset = 0
@@ -93,7 +97,7 @@ package struct WindowLayout: Sendable {
         self.needsTimes = needsTimes
     }
 
-    /// The columns that the reduce gets.
+    /// The columns that are passed to the reduce function.
     var results: ArraySlice<Column> { self.span == nil ? self.columns[...] : self.columns.dropLast() }
 
     private static func wordCount(of storage: Storage) -> Int {
@@ -107,6 +111,6 @@ package struct WindowLayout: Sendable {
 }
 
 extension WindowAggregate {
-    /// The number of records.
+    /// An aggregate that counts records.
     static let records = WindowAggregate(.count, column: nil, skipsNil: false, range: SourceRange(start: 0, end: 0))
 }

@@ -1,9 +1,11 @@
-/// A window of all time is a slice, or a window of each key where it is fired before its end: a checkpoint of the one is read
-/// by the other, as a program may have got a trigger since.
+/// Conversion between the two representations of a global window.
+///
+/// A global window is stored as a slice, or as per-key windows if it fires early. Each can be restored from a
+/// checkpoint of the other, because the program's trigger may have changed.
 extension WindowStage {
     var keepsAllTimeAsSlice: Bool { self.windows.layout.span != nil }
 
-    /// Takes what a key had in a window of its own.
+    /// Restores a per-key global window into the slice.
     mutating func restoreAllTime(
         _ figures: WindowFigures,
         _ states: Bytes,
@@ -19,7 +21,7 @@ extension WindowStage {
         try unsafe self.sliced.merge(encoded.bytes, of: key, longKey: longKey, into: box)
     }
 
-    /// Takes the windows of a key as ``StoredWindows`` writes them, which may replace what it has.
+    /// Restores a key's windows from the ``StoredWindows`` format, optionally replacing its current state.
     mutating func restoreAllTime(_ stored: Bytes?, of key: StateKey, replaces: Bool) throws {
         if replaces {
             let box = try self.sliced.slice(self.sliced.grid.sliceStart(of: 0))
@@ -35,7 +37,7 @@ extension WindowStage {
         }
     }
 
-    /// Reads the rows of a slice of all time into windows of single keys.
+    /// Restores the rows of a global window's slice as per-key windows.
     mutating func readAllTime(_ reader: inout StateReader) throws {
         let spanBytes = 16
         for _ in 0..<(try reader.number(UInt32.self)) {

@@ -1,11 +1,11 @@
 internal import JobPlan
 internal import WireFormat
 
-/// Firings before a window's end, and those that late records cause: what a trigger asks for.
+/// Early and late firings, as specified by a trigger.
 extension WindowStage {
     // MARK: Single keys
 
-    /// Notes that a key has got something, in the windows that weren't fired, and fires those that have got enough.
+    /// Counts an update to a key in its unfired windows, and fires those early that have reached the trigger's count.
     mutating func noteOpen(_ key: KeyWords, longKey: UnsafeRawPointer?, time: Int64) throws(EngineError) {
         guard self.windows.firesEarly else { return }
         for end in self.sliced.openEnds(holding: time, hash: key.hash) {
@@ -20,7 +20,7 @@ extension WindowStage {
         try unsafe self.fire(key, longKey: longKey, end: end, pane: -count)
     }
 
-    /// A late record has changed a window that was fired: it is fired again, now or when time moves.
+    /// Fires a window again after a late record has changed it, either now or when the watermark next advances.
     mutating func fireLate(_ key: KeyWords, longKey: UnsafeRawPointer?, end: Int64) throws(EngineError) {
         guard self.windows.trigger.firesOnEachLateRecord else {
             _ = unsafe self.gathered.note(key, longKey: longKey, end: end)
@@ -44,7 +44,7 @@ extension WindowStage {
         try self.emitter.reduce(row, of: found.table, in: window)
     }
 
-    /// Fires a window that a key has for itself, before its end.
+    /// Fires a per-key window early.
     mutating func fireKeyedEarly(_ number: Int) throws(EngineError) {
         self.keyed.noteFiredEarly(number)
         let segment = self.keyed.store[number]
@@ -63,8 +63,9 @@ extension WindowStage {
 
     // MARK: Walks
 
-    /// The clock of those that send has come to a moment, in milliseconds: windows are due that fire every so often, and
-    /// are fired by the steps that follow.
+    /// Handles an upstream clock tick, in milliseconds.
+    ///
+    /// The following steps perform any periodic early firings that are due.
     package mutating func pass(clock now: Int64) {
         guard let span = self.windows.trigger.earlyMilliseconds else { return }
         if let last = self.firedEarlyAt, now - last < span { return }
@@ -77,13 +78,15 @@ extension WindowStage {
         }
     }
 
-    /// Event time moves: what late records have changed is due.
+    /// Starts firing the windows that late records have changed.
+    ///
+    /// It is called when the watermark advances.
     mutating func beginLateWalk() {
         let ends = self.gathered.takeChangedEnds()
         if !ends.isEmpty { self.walk = PaneWalk(target: .late, ends: ends) }
     }
 
-    /// Fires some keys of the walk that is under way.
+    /// Fires a bounded number of keys of the current walk.
     mutating func stepWalk(_ walk: PaneWalk) throws(EngineError) {
         var walk = walk
         switch walk.target {
@@ -119,7 +122,7 @@ extension WindowStage {
         self.walk = walk
     }
 
-    /// - Returns: False behind the last window.
+    /// Fires some per-key windows early, and returns false after the last one.
     private mutating func stepKeyedWalk(_ walk: inout PaneWalk) throws(EngineError) -> Bool {
         let limit = walk.segmentCursor + Self.keysPerStep
         while let number = self.keyed.nextEarly(&walk.segmentCursor, limit: limit - walk.segmentCursor) {
@@ -128,7 +131,7 @@ extension WindowStage {
         return walk.segmentCursor == limit
     }
 
-    /// - Returns: False behind the last key.
+    /// Fires the stored windows of some keys early, and returns false after the last key.
     private mutating func stepWalk(
         over keys: SliceBox,
         of stored: StoredWindows,

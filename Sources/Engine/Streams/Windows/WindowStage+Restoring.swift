@@ -1,14 +1,14 @@
-/// What a stage had in a checkpoint, read piece by piece when there is time for it.
+/// A stage's checkpointed state, which is read lazily, one piece at a time.
 package protocol AwaitedState {
-    /// The next chunk of a piece whose name is needed, and that piece; nil behind the last.
+    /// Returns the next chunk of a needed piece with the piece's ID, or nil at the end.
     ///
-    /// What isn't needed may be gone.
+    /// Pieces that are not needed may no longer exist.
     mutating func next(
         _ isNeeded: (_ name: String) -> Bool
     ) throws(EngineError) -> (chunk: [UInt8], piece: PieceID)?
 }
 
-/// A chunk that a ``FrozenSlice`` gave, whose rows are taken by and by.
+/// A chunk written by ``FrozenSlice``, whose rows are restored incrementally.
 private struct SliceChunk {
     private let bytes: [UInt8]
     private(set) var start: Int64 = 0
@@ -29,9 +29,9 @@ private struct SliceChunk {
         }
     }
 
-    /// Takes at most so many rows.
+    /// Restores up to `rowLimit` rows.
     ///
-    /// - Returns: False where nothing is left.
+    /// - Returns: False if no rows remain.
     mutating func move(_ rowLimit: UInt32, into slices: inout SlicedWindows) throws(EngineError) -> Bool {
         guard let box = slices.restoringBox(self.start) else { return false }
         let count = min(rowLimit, self.rowCount)
@@ -47,15 +47,15 @@ private struct SliceChunk {
     }
 }
 
-/// Slices that are on their way from a checkpoint into a stage.
+/// The progress of lazily restoring slices from a checkpoint.
 struct RestoringSlices {
     private var state: any AwaitedState
     private var chunk: SliceChunk?
 
-    /// The piece that is being read, and where its slice begins.
+    /// The piece that is being read, and the start of its slice.
     private var piece: (id: PieceID, start: Int64)?
 
-    /// Whether later checkpoints may name what is read.
+    /// Whether later checkpoints may reference the restored pieces.
     let isShared: Bool
 
     init(_ state: any AwaitedState, isShared: Bool) {
@@ -63,9 +63,9 @@ struct RestoringSlices {
         self.isShared = isShared
     }
 
-    /// Takes at most so many rows.
+    /// Restores up to `rowLimit` rows.
     ///
-    /// - Returns: False where there was none left.
+    /// - Returns: False if there was nothing left to restore.
     mutating func move(_ rowLimit: UInt32, into slices: inout SlicedWindows) throws(EngineError) -> Bool {
         if self.chunk == nil {
             let next = try self.state.next { name in
@@ -83,18 +83,22 @@ struct RestoringSlices {
     }
 }
 
-/// A stage that goes on from a large checkpoint works at once: new records go into layers of their own, and what slices had
-/// before is read between batches, or when the first window fires.
+/// Lazy restore, which lets a stage resume from a large checkpoint immediately.
+///
+/// New records go into separate layers. The checkpointed slices are read between batches, or when the first window
+/// fires.
 extension WindowStage {
     var isRestoring: Bool { self.restoring != nil }
 
-    /// Goes on from what this subtask alone had in a complete checkpoint, whose pieces are given in their order.
+    /// Starts a lazy restore from this subtask's own pieces of a completed checkpoint, which are given in order.
     ///
-    /// `isShared`: Whether later checkpoints may name these pieces. Otherwise the next one reads what is left of them first,
-    /// and holds everything itself.
+    /// `isShared` is whether later checkpoints may reference these pieces. If not, the next checkpoint first finishes
+    /// the
+    /// restore and then writes all state itself.
     ///
-    /// - Returns: False, and nothing is done, where it must be restored as a whole: it doesn't fit in memory, or windows are
-    ///   of single keys.
+    /// - Returns: False, without doing anything, if the state must be restored eagerly because it does not fit in
+    ///   memory
+    ///   or the windows are per key.
     package mutating func restore(
         _ pieces: [StatePiece],
         lazilyFrom state: any AwaitedState,
@@ -116,9 +120,9 @@ extension WindowStage {
         return true
     }
 
-    /// Takes at most so many rows.
+    /// Restores up to `rowLimit` rows.
     ///
-    /// - Returns: False where there was none left.
+    /// - Returns: False if there was nothing left to restore.
     mutating func restoreSome(_ rowLimit: UInt32) throws(EngineError) -> Bool {
         guard var restoring = self.restoring.take() else { return false }
         guard try restoring.move(rowLimit, into: &self.sliced) else {
@@ -130,7 +134,7 @@ extension WindowStage {
         return true
     }
 
-    /// Takes everything that is left: somebody is about to look at it.
+    /// Restores all remaining rows, because the state is about to be read.
     mutating func finishRestoring() throws(EngineError) {
         while try self.restoreSome(.max) {}
     }

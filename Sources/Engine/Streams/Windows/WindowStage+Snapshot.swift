@@ -1,23 +1,24 @@
 internal import CoreTypes
 internal import WireFormat
 
-/// The binary form of a window subtask's state but for its slices, which are pieces of their own: see ``FrozenSlice``.
+/// The checkpoint format of a window subtask's state, except for slices, which are separate ``FrozenSlice`` pieces.
 ///
-/// Numbers are little endian.
+/// Numbers are little-endian.
 ///
-/// | bytes                 | what                                                                                      |
+/// | bytes                 | field                                                                                     |
 /// | --------------------- | ----------------------------------------------------------------------------------------- |
 /// | u32, u32              | ``SnapshotFormat/magic``, ``SnapshotFormat/version``                                      |
-/// | i64, i64              | the watermark, the end up to which windows were fired                                     |
-/// | u32, then each        | windows that were fired late: i64 end, u32 number of rows, rows with how often            |
-/// | u32, then each        | key groups whose windows were fired further before a restart: u32 group, i64 end          |
-/// | u32, then each        | windows of single keys: ``WindowFigures``, a row                                          |
-/// | u32, then each        | windows that weren't fired: i64 end, u32 number of rows, rows with early firings          |
+/// | i64, i64              | the watermark, the window end up to which windows have fired                              |
+/// | u32, then each        | windows with late firings: i64 end, u32 number of rows, rows with the firing counts       |
+/// | u32, then each        | key groups that had fired further before a restart: u32 group, i64 end                    |
+/// | u32, then each        | per-key windows: ``WindowFigures``, a row                                                 |
+/// | u32, then each        | unfired windows: i64 end, u32 number of rows, rows with the early firing counts           |
 /// | u32, then each        | windows that late records have changed: i64 end, u32 number of rows, rows                 |
 ///
-/// A row is the two words of its key, u32 length and bytes of a long key, u32 length and bytes of its states.
+/// A row consists of the key's two words, the u32 length and bytes of a long key, and the u32 length and bytes of its
+/// states.
 enum SnapshotFormat {
-    /// `WSNP`, little endian.
+    /// The bytes `WSNP` as a little-endian integer.
     static let magic: UInt32 = 0x504E_5357
     static let version: UInt32 = 5
 
@@ -29,7 +30,7 @@ enum SnapshotFormat {
         buffer.replace(at: start, littleEndian: UInt32(buffer.count - start - 4))
     }
 
-    /// A row whose states are encoded already.
+    /// Appends a row whose states are already encoded.
     static func append(_ row: KeyedRow, _ states: Bytes, to buffer: inout ByteBuffer) {
         Self.appendKey(row, to: &buffer)
         buffer.append(littleEndian: UInt32(states.count))
@@ -47,7 +48,7 @@ enum SnapshotFormat {
     }
 }
 
-/// A row of a ``SnapshotFormat``, where its bytes lie.
+/// A row in ``SnapshotFormat``, which points into the snapshot's bytes.
 @safe
 struct SnapshotRow {
     let key: KeyWords
@@ -66,10 +67,10 @@ struct SnapshotRow {
         self.states = try reader.bytes()
     }
 
-    /// Rows of a chunk that say what the keys of a slice are like.
+    /// The number of rows in a chunk that are sampled to estimate the proportion of long keys.
     private static let rowsLookedAt: UInt32 = 256
 
-    /// How many of the first rows behind a reader, which follow their number, can be read, and have long keys.
+    /// Samples the first rows after a row count, and returns how many are readable and how many have long keys.
     static func counts(_ rows: StateReader) -> (all: Int, long: Int) {
         var reader = rows
         var counts = (all: 0, long: 0)
@@ -84,9 +85,9 @@ struct SnapshotRow {
 }
 
 extension WindowStage {
-    /// Hands the state over as it is; what comes from now on doesn't change it.
+    /// Takes a snapshot of the state that later changes do not affect.
     ///
-    /// - Important: No other checkpoint is handed over before this one is settled.
+    /// - Important: The next snapshot must not be taken until this checkpoint is settled.
     package mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot {
         if self.restoring?.isShared == false { try self.finishRestoring() }
         var chunk: [UInt8] = []
@@ -107,15 +108,15 @@ extension WindowStage {
         return StageSnapshot(pieces: pieces, keyCount: self.keyCount, watermark: self.watermark)
     }
 
-    /// The checkpoint that was handed over is complete, or was given up: nobody reads what was handed over any more.
+    /// Releases the snapshot of a checkpoint that has completed or been aborted.
     package mutating func settle(_ checkpoint: Int64, isStored: Bool) {
         self.sliced.settle(checkpoint, isStored: isStored)
         self.stored?.settle(checkpoint, isStored: isStored)
     }
 
-    /// Reads some of a checkpoint that is being restored, or puts some of what checkpoints left in layers together.
+    /// Performs some background work: continues a lazy restore, or merges layers that checkpoints have created.
     ///
-    /// - Returns: False where nothing is left to be done.
+    /// - Returns: False if there is nothing left to do.
     package mutating func tidy() throws(EngineError) -> Bool {
         if self.isRestoring { return try self.restoreSome(UInt32(Self.keysPerTidying)) }
         return self.sliced.mergeLayers(limit: Self.keysPerTidying)
@@ -123,7 +124,7 @@ extension WindowStage {
 
     private static var keysPerTidying: Int { 1_024 }
 
-    /// The piece in which everything is that isn't a slice.
+    /// The name of the piece that holds all state other than slices.
     static var restName: String { "windows" }
 
     private mutating func writeRest<Failure: Error>(_ write: (Bytes) throws(Failure) -> Void) throws(Failure) {
@@ -189,16 +190,16 @@ extension WindowStage {
         }
     }
 
-    /// Takes what belongs to this subtask of a chunk that any subtask wrote, at any parallelism.
+    /// Restores this subtask's keys from a chunk that any subtask wrote, at any parallelism.
     ///
-    /// The chunks of a subtask's state come in the order of its pieces; `piece` is the name of the one that it is a chunk of.
+    /// A subtask's chunks must be passed in the order of its pieces. `piece` is the name of the chunk's piece.
     ///
-    /// - Throws: The bytes aren't a chunk of this layout.
+    /// - Throws: An error if the chunk does not match this layout.
     package mutating func restore(_ chunk: [UInt8], of piece: String) throws(EngineError) {
         try StateReader.read(chunk, of: "windows") { bytes in
             switch piece {
             case Self.restName: try self.readRest(bytes)
-            // Windows of single keys that didn't fit in memory, as a ``ProcessSnapshot``.
+            // These are per-key windows that did not fit in memory, stored as a ``ProcessSnapshot``.
             case KeyedPieces.name: try self.readKeys(bytes)
             default: try self.readSlice(bytes)
             }
@@ -206,7 +207,7 @@ extension WindowStage {
         try self.spillIfLarge()
     }
 
-    /// About so many keys of this subtask's are in the pieces of a name that are about to be restored.
+    /// Prepares for the approximate number of keys that this subtask will restore from the pieces with this name.
     package mutating func expect(_ keyCount: Int, of piece: String) {
         guard let start = Self.sliceStart(piece), self.sliced.isSlice(start) else { return }
         self.sliced.expect(keyCount, slice: start)
@@ -216,9 +217,9 @@ extension WindowStage {
         piece.hasPrefix("slice/") ? Int64(piece.dropFirst("slice/".count)) : nil
     }
 
-    /// A piece was restored as a whole, by this subtask alone: later checkpoints may name it.
+    /// Records that this subtask alone restored a piece in full, so that later checkpoints may reference it.
     package mutating func noteStored(_ id: PieceID, name: String, keyCount: Int) throws(EngineError) {
-        // Where those of single keys fit in memory now, they are written with the rest.
+        // If the per-key windows now fit in memory, they are written with the rest of the state instead.
         if name == KeyedPieces.name { try self.stored?.noteStored(id, keyCount: keyCount) }
         guard let start = Self.sliceStart(name) else { return }
         self.sliced.noteStored(id, keyCount: keyCount, slice: start)
@@ -293,7 +294,7 @@ extension WindowStage {
         try unsafe self.restoreKeyed(figures, row.states, of: row.key, longKey: row.longKey)
     }
 
-    /// Takes a window that a key has for itself.
+    /// Restores a per-key window.
     mutating func restoreKeyed(
         _ figures: WindowFigures,
         _ states: Bytes,
@@ -337,7 +338,7 @@ extension WindowStage {
         self.routing.subtask(ofPartition: self.routing.partition(hash: hash)) == self.subtask
     }
 
-    /// Reads rows into a table, which is made when the first one belongs here.
+    /// Reads rows into a table, which is created only if a row belongs to this subtask.
     private mutating func readRows(
         _ reader: inout StateReader,
         firedEnd: Int64,

@@ -3,11 +3,11 @@ internal import FluentSyntax
 internal import JobPlan
 package import WireFormat
 
-/// One subtask that keeps windows: merges what arrives, and fires windows as event time passes their ends.
+/// One subtask of the window stage, which merges incoming data and fires windows as event time passes their ends.
 ///
-/// ## Order of calls
-/// `receive`, `advance` and `pass` in any order; after each of them `step` until it answers false, before the next. What it wrote is
-/// taken from the blocks between steps.
+/// ## Call sequence
+/// Call `receive`, `advance` and `pass` in any order. After each of them, call `step` until it returns false. Drain the
+/// output blocks between steps.
 package struct WindowStage: ~Copyable {
     var emitter: WindowEmitter
     let windows: StreamWindows
@@ -15,51 +15,57 @@ package struct WindowStage: ~Copyable {
     var keyed: KeyedWindows
     let isKeyed: Bool
 
-    /// Where the windows of single keys are since they didn't fit in memory; ``keyed`` has those of one key at a time then.
+    /// The storage for per-key windows once they exceed memory.
+    ///
+    /// ``keyed`` then holds one key's windows at a time.
     private(set) var stored: StoredWindows?
     private let cold: KeyedSpill?
     let routing: Routing
     let subtask: Int
 
-    /// The window that is being fired, and how far.
+    /// The window that is being fired, and the progress of the firing.
     private var firing: Firing?
     private var hasAdvanced = false
 
-    /// Of the keys of windows that weren't fired on time: how often they were fired early.
+    /// The early firing counters for the keys of windows that have not had their on-time firing.
     var early = PaneTable()
 
-    /// Of the keys of windows that were: what late records have changed.
+    /// The keys of fired windows that late records have changed.
     var gathered = PaneTable()
 
-    /// The windows that are being fired before or behind their time.
+    /// The early or late firing that is in progress.
     var walk: PaneWalk?
 
-    /// Where slices are read from while the stage is already at work.
+    /// The lazy restore that is in progress while the stage runs.
     var restoring: RestoringSlices?
 
-    /// When windows were last fired that fire every so often.
+    /// The time of the last periodic early firing.
     var firedEarlyAt: Int64?
 
-    /// What came too late, as JSON lines: `time`, `key`, `record`; of what a reader had aggregated before anybody knew, the
-    /// time of its slice, and null.
+    /// The records that were dropped as late, as JSON lines with the fields `time`, `key` and `record`.
+    ///
+    /// For data that was already pre-aggregated, `time` is the start of its slice and `record` is null.
     package let late = OutputBlock()
 
-    /// Records that came too late; what was aggregated counts as one.
+    /// The number of records dropped as late.
+    ///
+    /// A pre-aggregated row counts as one.
     package private(set) var lateCount = 0
     private var arena = Arena(limitBytes: 64 << 20)
 
-    /// Keys that one step fires at most, so that nothing else is kept waiting.
+    /// The maximum number of keys that one step fires, so that other work is not delayed.
     static let keysPerStep = 1_024
 
-    /// Fewer keys of a window aren't worth the text that their lines have in common.
+    /// The minimum number of keys in a window for which preparing the constant text of its lines is worthwhile.
     private static let keysOfLines = 16
 
     private struct Firing {
         let window: FiredWindow
-        /// What its keys have got, or those of a partition.
+        /// The states of the window's keys, or of one partition of them.
         var box: SliceBox?
-        /// The partition that the table is of, where the window is on disk; without it and a table all is in the rolling
-        /// window.
+        /// The current partition if the window is on disk.
+        ///
+        /// If this and `box` are nil, the data is in the rolling window.
         var partition: Int?
         var cursor = TableCursor()
     }
@@ -87,26 +93,26 @@ package struct WindowStage: ~Copyable {
         self.subtask = subtask
     }
 
-    /// What the reduce emitted, to be taken.
+    /// The pending output of the reduce function.
     package var output: OutputBlock { self.emitter.machine.host.output }
 
-    /// What the reduce alerted, to be taken.
+    /// The pending alerts of the reduce function.
     package var alerts: OutputBlock { self.emitter.machine.host.alerts }
 
-    /// Lines for the dead-letter sink, to be taken; nil where there is none.
+    /// The pending lines for the dead-letter sink, or nil if there is no such sink.
     package var deadLetters: OutputBlock? { self.emitter.deadLetters }
 
     package var firingCount: Int { self.emitter.firingCount }
     package var rejectedCount: Int { self.emitter.rejectedCount }
     package var rejectedExamples: [RejectedRecord] { self.emitter.rejectedExamples }
 
-    /// What was written to disk so far.
+    /// Statistics on the data spilled so far.
     package var spills: StateSpills { self.stored?.spills ?? self.sliced.spills }
 
-    /// Bytes of windows that are on disk.
+    /// The size of the windows on disk in bytes.
     package var spilledBytes: Int64 { self.stored?.diskBytes ?? self.sliced.spilledBytes }
 
-    /// Bytes and keys of all tables in memory.
+    /// The size of all in-memory tables in bytes.
     package var stateBytes: Int {
         guard self.isKeyed else { return self.sliced.bytes + self.early.bytes + self.gathered.bytes }
         return self.keyed.bytes + (self.stored?.bytes ?? 0)
@@ -115,7 +121,7 @@ package struct WindowStage: ~Copyable {
         self.isKeyed ? self.stored?.keyCount ?? self.keyed.keyCount : self.sliced.keyCount
     }
 
-    /// Where the first open window ends that holds anything; nil where nobody knows.
+    /// The end of the first non-empty open window, or nil if it is unknown.
     package var nextOpenEnd: Int64? {
         guard self.isKeyed else { return self.sliced.nextOpenEnd }
         return self.stored == nil ? self.keyed.nextOpenEnd : nil
@@ -125,7 +131,9 @@ package struct WindowStage: ~Copyable {
 
     // MARK: Input
 
-    /// Takes rows of a slice, which may be late: those of a reader that was idle while time went on without it.
+    /// Receives rows of a slice.
+    ///
+    /// They may be late if their sender was idle while the watermark advanced.
     package mutating func receive(_ batch: RecordBatch, slice: Int64) throws(EngineError) {
         if !self.sliced.mayBeLate(slice), !self.windows.firesEarly {
             return try self.sliced.merge(batch, slice: slice)
@@ -140,7 +148,7 @@ package struct WindowStage: ~Copyable {
         }
     }
 
-    /// Takes tables of slices, which may be late.
+    /// Receives slice tables, which may be late.
     package mutating func receive(_ tables: ShippedTables) throws(EngineError) {
         for slice in tables.slices {
             if !self.sliced.mayBeLate(slice.start), !self.windows.firesEarly {
@@ -157,7 +165,7 @@ package struct WindowStage: ~Copyable {
         }
     }
 
-    /// Takes single records, which may be late.
+    /// Receives individual records, which may be late.
     package mutating func receiveTimed(_ batch: RecordBatch) throws(EngineError) {
         var offset = 0
         while offset < batch.count {
@@ -190,7 +198,7 @@ package struct WindowStage: ~Copyable {
         try self.spillIfLarge()
     }
 
-    /// Moves windows to disk where they take more memory than they may, or soon would.
+    /// Spills windows to disk if they exceed the memory limit or are about to.
     mutating func spillIfLarge() throws(EngineError) {
         guard self.isKeyed else { return try self.sliced.spillIfLarge() }
         guard let cold = self.cold, self.stored == nil, self.keyed.keyCount > 0 else { return }
@@ -200,7 +208,9 @@ package struct WindowStage: ~Copyable {
         self.stored = stored
     }
 
-    /// Takes what a key got at a time that may be late; `record` as it came, nil where it is several.
+    /// Merges a key's possibly late states.
+    ///
+    /// `record` is the original record, or nil for pre-aggregated data.
     private mutating func take(
         _ encoded: Bytes,
         time: Int64,
@@ -283,19 +293,21 @@ package struct WindowStage: ~Copyable {
 
     // MARK: Time
 
-    /// Event time has come to a watermark: windows that end there are fired by the steps that follow.
+    /// Advances the watermark.
+    ///
+    /// The following steps fire the windows that it has passed.
     package mutating func advance(to watermark: Int64) {
         let hasMoved = watermark > self.watermark
         self.sliced.advance(to: watermark)
         self.keyed.advance(to: watermark)
-        // What late records have changed waits until time moves, by however little.
+        // Windows that late records have changed wait until the watermark advances by any amount.
         self.hasAdvanced = self.hasAdvanced || hasMoved || self.windows.trigger.firesOnEachLateRecord
         if hasMoved { self.beginLateWalk() }
     }
 
-    /// Fires some keys.
+    /// Fires a bounded number of keys.
     ///
-    /// - Returns: False where nothing is due.
+    /// - Returns: False if nothing is due.
     package mutating func step() throws(EngineError) -> Bool {
         if let walk = self.walk {
             try self.stepWalk(walk)
@@ -374,10 +386,10 @@ package struct WindowStage: ~Copyable {
         self.firing = hasMore ? firing : nil
     }
 
-    /// - Returns: False where there is none.
+    /// Loads the next non-empty partition of a spilled window, or returns false if there is none.
     private mutating func beginNextPartition(_ firing: inout Firing) throws(EngineError) -> Bool {
         guard let fired = firing.partition else { return false }
-        // Before the next table is made.
+        // Release the previous table before creating the next one.
         firing.box = nil
         firing.cursor = TableCursor()
         for partition in (fired + 1)..<SpilledTable.partitionCount {
@@ -388,7 +400,7 @@ package struct WindowStage: ~Copyable {
         return false
     }
 
-    /// - Returns: Whether that was all.
+    /// Fires a bounded number of keys of a table and returns whether the table is finished.
     private mutating func fireSome(
         of table: borrowing SliceTable,
         _ firing: inout Firing
@@ -400,7 +412,7 @@ package struct WindowStage: ~Copyable {
             guard let row = table.next(&firing.cursor) else { return true }
             if self.sliced.wasFired(firing.window.end, hash: row.key.hash) { continue }
             if hasLines, self.emitter.writeLine(of: row) { continue }
-            // Keys stay in their order.
+            // Flush the buffered lines to preserve the order of keys.
             self.emitter.endLines()
             guard table.layout.span != nil else {
                 try self.emitter.reduce(row, of: table, in: firing.window)
@@ -426,16 +438,16 @@ package struct WindowStage: ~Copyable {
     }
 }
 
-/// Where a walk over the keys of a table is.
+/// The position of an iteration over the keys of a table.
 struct TableCursor {
     var shortSlot = 0
     var longSlot = 0
 }
 
 extension SliceTable {
-    /// The next key of a walk, in no particular order; nil behind the last.
+    /// Returns the next key, in no particular order, or nil at the end.
     ///
-    /// The table mustn't change meanwhile.
+    /// The table must not change during the iteration.
     func next(_ cursor: inout TableCursor) -> KeyedRow? {
         if let words = unsafe self.short.nextUsed(&cursor.shortSlot) {
             let key = unsafe KeyWords(a: words[0], b: words[1])
@@ -449,7 +461,7 @@ extension SliceTable {
 }
 
 extension KeyTable {
-    /// The words of the first slot in use from `slot` on, which moves behind it.
+    /// Returns the words of the first occupied slot at or after `slot`, and advances `slot` past it.
     func nextUsed(_ slot: inout Int) -> UnsafeMutablePointer<UInt64>? {
         let count = Int(self.mask) + 1
         while slot < count {

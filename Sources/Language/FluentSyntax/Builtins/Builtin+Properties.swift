@@ -1,10 +1,10 @@
-/// The columns of a builtin's row, and the properties that follow from them.
+/// The properties of a builtin, as defined in its table row or derived from it.
 extension Builtin {
     /// The names of a builtin and the number of arguments that it accepts.
     package struct Signature: Hashable, Sendable {
         package let name: String
         package let minimumCount: Int
-        /// Nil if there is no maximum.
+        /// The maximum number of arguments, or nil if there is no limit.
         package let maximumCount: Int?
         package let aliases: [String]
     }
@@ -31,18 +31,18 @@ extension Builtin {
         return self.handler == .mapLookup ? .map : nil
     }
 
-    /// Whether it reads or changes single entries of the store, which an actor or a transaction can do atomically.
+    /// Whether the builtin accesses individual store entries, which an actor or a transaction can do atomically.
     package var isStoreOperation: Bool {
         self.handler == .mapLookup ? self != .keys : self.dataForm != nil && self.context == .transactional
     }
 
-    /// Whether it adds an effect to the step of an actor, which is applied when the step commits.
+    /// Whether the builtin adds an effect to an actor's step, which is applied when the step commits.
     package var isActorEffect: Bool {
         self.handler == .output
             || self.handler == .actors && (self.context == .topLevelOrActor || self.context == .only(.actor))
     }
 
-    /// Whether it depends on the record that a stream is processing.
+    /// Whether the builtin depends on the record that a stream is processing.
     package var isAboutRecord: Bool {
         [.only(.lookup), .only(.side), .only(.record), .only(.file)].contains(self.context)
     }
@@ -53,10 +53,10 @@ extension Builtin {
         [.topLevel, .topLevelOrTask, .blocking, .topLevelOrActor].contains(self.context)
     }
 
-    /// Whether it only builds or reads a value of a service, so that any host can evaluate it.
+    /// Whether the builtin only builds or reads a service value, so that any host can evaluate it.
     package var isServiceValue: Bool { self.handler == .services && self.context == .outsideJobs }
 
-    /// Whether a task or a transient actor passes it to the environment of its services.
+    /// Whether a task or a transient actor delegates the call to its service environment.
     package var isExternalCall: Bool {
         self.handler == .services || self.handler == .http
             || (self.handler == .cluster && self.context == .topLevelOrTask)
@@ -64,9 +64,10 @@ extension Builtin {
 
     package var isRoute: Bool { [.getRoute, .postRoute, .putRoute, .patchRoute, .deleteRoute].contains(self) }
 
-    /// Whether its name stands for a middleware function.
+    /// Whether the builtin's name refers to a middleware function.
     package var isMiddleware: Bool { [.rateLimit, .requireToken, .logRequests, .cors].contains(self) }
 
-    /// Whether released programs could use its name for their own functions and messages.
+    /// Whether the builtin was added after the release, so that existing programs may use its name for their own
+    /// purposes.
     var isAddedAfterRelease: Bool { self.rawValue > Builtin.watchMap.rawValue }
 }

@@ -4,7 +4,7 @@ extension Builtin {
     /// The definition of each builtin, indexed by its raw value.
     static let definitions: [BuiltinDefinition] = Self.allCases.map(\.row)
 
-    /// The columns are names, argument count, argument names, handler, effects, context and journaling.
+    /// The builtin's table row: names, argument count, argument names, handler, effects, context and journaling.
     ///
     /// The switch has no `default` and a row has no default values, so an incomplete definition does not compile.
     private var row: Row {

@@ -227,13 +227,13 @@ package enum Builtin: UInt16, CaseIterable, Hashable, Sendable {
 }
 
 extension Builtin {
-    /// The builtin that a program calls by this name or alias.
+    /// Looks up a builtin by its name or an alias.
     package init?(name: String) {
         guard let found = Self.byName[name] else { return nil }
         self = found
     }
 
-    /// Every name and alias.
+    /// The names and aliases of all builtins.
     package static var names: Dictionary<String, Builtin>.Keys { Self.byName.keys }
 
     private static let byName: [String: Builtin] = {

@@ -2,11 +2,12 @@
 package struct BuiltinDefinition: Sendable {
     /// The component that evaluates a call.
     package enum Handler: Hashable, Sendable {  // tidy:allow the standard term for the code that serves a call
-        /// The machine computes the result from the arguments.
+        /// The virtual machine computes the result from the arguments.
         case pure
-        /// The machine itself acts: it emits or throws.
+        /// The virtual machine performs the action itself, by emitting or throwing.
         case machine
-        /// The store if the first argument is a distributed map, and otherwise the machine.
+        /// The store evaluates the call if the first argument is a distributed map, and the virtual machine does
+        /// otherwise.
         case mapLookup
         case output
         case environment
@@ -15,7 +16,7 @@ package struct BuiltinDefinition: Sendable {
         case jobs
         case cluster
         case actors
-        /// Services, their requests and calls, health checks and circuit breakers.
+        /// The runtime for services, including their requests, calls, health checks and circuit breakers.
         case services
         /// The HTTP client.
         case http
@@ -25,7 +26,7 @@ package struct BuiltinDefinition: Sendable {
         case transaction
     }
 
-    /// What a call does in addition to returning a value.
+    /// The side effects of a call.
     ///
     /// Raising an error is not an effect.
     package struct Effects: OptionSet, Sendable {
@@ -37,13 +38,13 @@ package struct BuiltinDefinition: Sendable {
         package static let reads = Effects(rawValue: 1 << 0)
         /// The call changes state or prints.
         package static let writes = Effects(rawValue: 1 << 1)
-        /// The call produces output of a job.
+        /// The call produces job output.
         package static let emits = Effects(rawValue: 1 << 2)
         /// The arguments are encoded, so the checker requires values that can be sent or stored.
         package static let serializes = Effects(rawValue: 1 << 3)
-        /// The last argument holds functions that are called later, so the machine keeps it alive.
+        /// The last argument holds functions that are called later, so the virtual machine keeps it alive.
         package static let callback = Effects(rawValue: 1 << 4)
-        /// The call reaches jobs, files or nodes, so `weir sim` refuses it.
+        /// The call accesses jobs, files or nodes, so `weir sim` rejects it.
         package static let external = Effects(rawValue: 1 << 5)
         /// The call is safe to evaluate while a program is only being planned.
         package static let plannable = Effects(rawValue: 1 << 6)
@@ -55,27 +56,27 @@ package struct BuiltinDefinition: Sendable {
         package static let defines = Effects(rawValue: 1 << 12)
     }
 
-    /// Where a program may call the builtin.
+    /// The parts of a program in which a builtin may be called.
     package enum Context: Hashable, Sendable {
         case anywhere
-        /// In functions of a job that may emit.
+        /// In job functions that may emit.
         case emitter
-        /// In one kind of function of a job, an actor or an invariant.
+        /// Only in one kind of function of a job, an actor or an invariant.
         case only(LimitedPlace)
         case topLevel
         /// At the top level and in tasks: request handlers, operations, health checks and consumers.
         case topLevelOrTask
-        /// At the top level, in tasks and in transient actors, which are the places that can wait.
+        /// At the top level, in tasks and in transient actors, which are the contexts that can block.
         case blocking
         /// At the top level and in actors, but not in a transaction, which may be retried.
         case topLevelOrActor
         /// At the top level, in actors and in transactions.
         case transactional
-        /// Everywhere but in functions of a job.
+        /// Everywhere except in job functions.
         case outsideJobs
     }
 
-    /// Who records a top-level call in the journal, so that a restarted program does not repeat it.
+    /// The component that records a top-level call in the journal, so that a restarted program does not repeat it.
     package enum Journaling: Sendable {
         /// The call is evaluated again after a restart.
         case never
@@ -87,6 +88,8 @@ package struct BuiltinDefinition: Sendable {
 
     package let signature: Builtin.Signature
 
+    /// The argument names.
+    ///
     /// Optional arguments are in brackets, and `…` follows an argument that may be repeated.
     let argumentNames: String
     let handler: Handler
@@ -95,6 +98,8 @@ package struct BuiltinDefinition: Sendable {
     let journaling: Journaling
     private(set) var optionNames: [String] = []
 
+    /// Creates a row.
+    ///
     /// `names` is the name followed by its aliases, separated by spaces.
     init(
         _ names: String,
@@ -120,12 +125,12 @@ package struct BuiltinDefinition: Sendable {
         self.journaling = journaling
     }
 
-    /// Defines a function of its arguments alone: it has no effects, works anywhere and is never journaled.
+    /// Defines a pure function, which has no effects, works anywhere and is never journaled.
     static func pure(_ names: String, _ argumentCount: some RangeExpression<Int>, _ argumentNames: String) -> Self {
         Self(names, argumentCount, argumentNames, .pure, [], .anywhere, .never)
     }
 
-    /// Defines a builtin that records code which runs as tasks; it receives a name and the options.
+    /// Defines a builtin that takes a name and options, and registers code that runs as tasks.
     static func definition(_ name: String, _ argumentNames: String) -> Self {
         let effects: Effects = [.writes, .callback, .plannable, .persists, .defines]
         return Self(name, 2...2, argumentNames, .services, effects, .topLevel, .never)
@@ -136,7 +141,7 @@ package struct BuiltinDefinition: Sendable {
         Self(name, count, argumentNames, .services, .plannable, .outsideJobs, .never)
     }
 
-    /// Defines a call that depends on the running services and may wait.
+    /// Defines a call that depends on the running services and may block.
     static func serviceCall(
         _ name: String,
         _ count: some RangeExpression<Int>,

@@ -1,19 +1,21 @@
-/// The actors that a program defines, and the messages that they take: found before anything is lowered.
+/// The actors that a program defines and the messages that they accept, collected before lowering.
 struct ActorTable {
-    /// The placement of each; nil where the form doesn't say it rightly.
+    /// The placement of each actor, or nil if its definition specifies an invalid one.
     private(set) var placements: [String: ActorPlacement?] = [:]
 
-    /// For each name of a message, how many arguments clauses take with it.
+    /// The argument counts that receive clauses accept for each message name.
     private(set) var messages: [String: Set<Int>] = [:]
 
     private(set) var supervisors: Set<String> = []
 
-    /// Who is said to supervise an actor or a supervisor: one, where the program is right.
+    /// The declared supervisors of each actor or supervisor.
+    ///
+    /// A valid program has at most one for each.
     private var parents: [String: Set<String>] = [:]
 
     var isEmpty: Bool { self.placements.isEmpty }
 
-    /// Whether it is an actor or a supervisor.
+    /// Returns whether a name refers to an actor or a supervisor.
     func contains(_ name: String) -> Bool { self.placements[name] != nil || self.supervisors.contains(name) }
 
     mutating func collect(_ form: [SyntaxNode]) {
@@ -44,7 +46,7 @@ struct ActorTable {
         if let supervisor = value?.symbol ?? value?.word { self.parents[name, default: []].insert(supervisor) }
     }
 
-    /// What is wrong with who supervises an actor or a supervisor; nil where nothing is.
+    /// Returns the problem with the supervision of an actor or supervisor, or nil if there is none.
     func supervisionProblem(of name: String) -> String? {
         let above = (self.parents[name] ?? []).sorted()
         guard above.count < 2 else { return "\(name) has two supervisors, \(above[0]) and \(above[1])" }
@@ -69,21 +71,21 @@ struct ActorTable {
         }
     }
 
-    /// Whether some clause takes a message with this name and so many arguments.
+    /// Returns whether any clause accepts a message with this name and argument count.
     func takes(_ name: String, _ count: Int) -> Bool { self.messages[name]?.contains(count) ?? false }
 }
 
-/// The forms of actors.
+/// The names of the clauses in actor definitions.
 package enum ActorForms {
-    /// The clause of `define-distributed-actor` that takes messages.
+    /// The clause of `define-distributed-actor` that handles messages.
     static let receive = "receive"
 
-    /// The clause of `define-supervisor` that says what comes of a failure.
+    /// The clause of `define-supervisor` that decides how to handle a failure.
     package static let onFailure = "on-failure"
 }
 
 extension ProcessorParts {
-    /// What an option is given, as it is written.
+    /// Returns the unevaluated value of an option.
     fileprivate func value(of option: String) -> SyntaxNode? {
         let place = self.options.firstIndex { $0.keywordName == option }
         return place.flatMap { $0 + 1 < self.options.count ? self.options[$0 + 1] : nil }
@@ -91,7 +93,7 @@ extension ProcessorParts {
 }
 
 extension SyntaxNode {
-    /// What `'word`, `:word` and `"word"` have in common.
+    /// The text of `'word`, `:word` or `"word"`, or nil for any other form.
     var word: String? {
         switch self.kind {
         case .keyword(let name), .string(let name): name

@@ -1,35 +1,37 @@
-/// Whose code an expression is.
+/// The context that an expression belongs to.
 enum CodeOwner: Hashable {
-    /// Runs where the program runs.
+    /// The top level of the program.
     case program
-    /// Inside the `:map` of a batch job.
+    /// The `:map` of a batch job.
     case batchMap
-    /// Inside the `:reduce` of a batch job.
+    /// The `:reduce` of a batch job.
     case job
-    /// Inside the `:map` of a streaming job.
+    /// The `:map` of a streaming job.
     case streamMap
-    /// Inside the `:reduce` of a streaming job.
+    /// The `:reduce` of a streaming job.
     case windowReduce
     case combiner
-    /// Inside a function of a streaming job whose value is what counts: `:time`, `filter`, `group-by`.
+    /// A function of a streaming job that is called only for its return value: `:time`, `filter` or `group-by`.
     case valued
-    /// Inside a function that runs with the state of a key.
+    /// A function that runs with the state of a key.
     case stateful
-    /// Inside a clause of an actor's `receive`.
+    /// A `receive` clause of a durable actor.
     case actor
-    /// The same for an actor that isn't durable, and so may wait.
+    /// A `receive` clause of a transient actor, which may block.
     case transientActor
-    /// Inside a request handler, a middleware, an operation, a health check or a consumer.
+    /// A request handler, a middleware function, an operation, a health check or a consumer.
     case task
-    /// Inside what an actor's state is made with, where only the value counts.
+    /// The expression for an actor's initial state, which is evaluated only for its value.
     case actorState
-    /// Inside what a supervisor does when an actor fails.
+    /// The failure handler of a supervisor.
     case supervisor
-    /// Inside a condition that holds at all times.
+    /// The condition of an invariant.
     case invariant
     /// The body of a global function.
     case function(String)
-    /// A function that a global function returns: what it does isn't done by calling the global.
+    /// A function that a global function returns.
+    ///
+    /// Calling the global does not perform its effects.
     case result(of: String)
 
     var isJob: Bool {
@@ -39,7 +41,7 @@ enum CodeOwner: Hashable {
         }
     }
 
-    /// Whether it belongs to an actor.
+    /// Whether the code belongs to an actor.
     var isActor: Bool { self == .actor || self == .transientActor || self == .actorState }
 
     var mayEmit: Bool {
@@ -49,7 +51,7 @@ enum CodeOwner: Hashable {
         }
     }
 
-    /// Whether it may call functions that emit pairs.
+    /// Whether the code may call functions that emit pairs.
     var mayEmitPairs: Bool { self.mayEmit && self != .stateful }
 
     var mayHaveState: Bool {
@@ -71,7 +73,7 @@ enum CodeOwner: Hashable {
         }
     }
 
-    /// Whether it is called with the records of a stream.
+    /// Whether the code may be called with the records of a stream.
     var mayHaveRecord: Bool {
         switch self {
         case .streamMap, .valued, .function, .result: true
@@ -82,16 +84,16 @@ enum CodeOwner: Hashable {
         }
     }
 
-    /// Whether it may look up in tables.
+    /// Whether the code may use lookup tables.
     var mayLookUp: Bool { self.mayHaveRecord || self == .batchMap || self == .job || self == .stateful }
 
-    /// Whether it may write to side outputs.
+    /// Whether the code may write to side outputs.
     var mayEmitAside: Bool { self.mayHaveRecord && self != .valued }
 
-    /// Whether what it alerts goes anywhere.
+    /// Whether alerts from the code have a destination.
     var mayAlert: Bool { ![.batchMap, .job, .streamMap, .actorState, .invariant].contains(self) }
 
-    /// Whether it may do what only actors do.
+    /// Whether the code may use builtins that are restricted to actors.
     var mayAct: Bool {
         switch self {
         case .actor, .transientActor, .function, .result: true
@@ -101,7 +103,7 @@ enum CodeOwner: Hashable {
         }
     }
 
-    /// Whether it may look into actors.
+    /// Whether the code may read the state of actors.
     var mayReadActors: Bool {
         switch self {
         case .invariant, .function, .result: true

@@ -1,31 +1,33 @@
 package import CoreTypes
 
-/// Says what is wrong with calls of sources and sinks: whoever calls the checker knows the connectors, and it doesn't.
+/// A validator for source and sink calls.
+///
+/// The checker's caller supplies it, since the checker does not know the connectors.
 package protocol ConnectorChecking: Sendable {
-    /// What programs may call, beside the sources and sinks that the language itself names.
+    /// The connector names that programs may call in addition to those built into the language.
     var names: Set<String> { get }
 
-    /// - Returns: At most one for each place; none where only a running program can tell.
+    /// Returns at most one problem for each location in a call, omitting any that can only be detected at run time.
     func problems(with use: ConnectorUse) -> [ConnectorProblem]
 
-    /// Whether the records of a source have event times of their own; true where that isn't known.
+    /// Returns whether a source's records have their own event times, or true if that is unknown.
     func givesTime(_ name: String) -> Bool
 }
 
-/// A call of a source or sink as far as the text of the program says it.
+/// A source or sink call, as far as it is known from the program text.
 package struct ConnectorUse: Sendable {
     package enum Value: Sendable {
-        /// A name, a parameter, something computed.
+        /// A value that is not known statically, such as a variable, a parameter or a computed value.
         case unknown
         case constant(Constant)
         case function
-        /// Of another connector, or of a format: `csv`.
+        /// A call of another connector or of a format, such as `csv`.
         case call(String)
     }
 
     package let name: String
 
-    /// Nil where the text doesn't say what it is for.
+    /// The role in which the call is used, or nil if the program text does not determine it.
     package let role: ConnectorRole?
 
     package let arguments: [Value]
@@ -39,7 +41,7 @@ package struct ConnectorUse: Sendable {
     }
 }
 
-/// Something that is wrong with such a call.
+/// A problem with a source or sink call.
 package struct ConnectorProblem: Sendable {
     package enum Place: Sendable {
         case call
@@ -53,7 +55,7 @@ package struct ConnectorProblem: Sendable {
     package let message: String
     package let help: String
 
-    /// It is wrong only if nobody gives what is missing when the program is run.
+    /// Whether this is only a warning, because the missing setting can still be supplied when the program is run.
     package let isWarning: Bool
 
     package init(_ place: Place, code: String, _ message: String, help: String = "", isWarning: Bool = false) {

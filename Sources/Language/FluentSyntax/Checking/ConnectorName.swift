@@ -1,4 +1,4 @@
-/// Constructors of sources and sinks.
+/// The built-in constructors of sources and sinks.
 enum ConnectorName: String, CaseIterable {
     case distributedFiles = "distributed-files"
     case distributedPath = "distributed-path"
@@ -8,12 +8,12 @@ enum ConnectorName: String, CaseIterable {
     case kafkaStream = "kafka-stream"
     case kafkaTopic = "kafka-topic"
     case httpSink = "http-sink"
-    /// Several sources as one, for streams.
+    /// The combination of several sources into one stream.
     case union
-    /// A source's records by a field, to look them up.
+    /// A lookup table of a source's records, indexed by a field.
     case table
 
-    /// What its first argument is, where it needs one, and an example.
+    /// A description and an example of the first argument, or nil if none is required.
     var place: (noun: String, example: String)? {
         switch self {
         case .distributedFiles, .distributedPath: ("a path", "\"/data/…\"")
@@ -32,7 +32,7 @@ enum ConnectorName: String, CaseIterable {
         }
     }
 
-    /// A job can read from it.
+    /// Whether a job can read from the connector.
     var isSource: Bool {
         switch self {
         case .distributedFiles, .stdin, .generate, .kafkaStream, .kafkaTopic, .union: true
@@ -40,10 +40,12 @@ enum ConnectorName: String, CaseIterable {
         }
     }
 
-    /// A job whose input ends can read from it.
+    /// Whether a batch job can read from the connector.
     var isBatchSource: Bool { self.isSource && self != .union }
 
-    /// It goes on: a table holds what it has when a stream begins.
+    /// Whether the connector is an unbounded topic.
+    ///
+    /// A table built from one contains the records present when the stream starts.
     var isTopic: Bool { self == .kafkaStream || self == .kafkaTopic }
 
     var isSink: Bool {

@@ -1,6 +1,6 @@
 /// A top-level form that defines a job, an actor or another named object: `(define-… name option…)`.
 ///
-/// Each form is a case and a row in this file, and a function that lowers it.
+/// Each form has a case and a row in this file, and a function that lowers it.
 enum DefiningForm: String, CaseIterable {
     case mapReduce = "define-mapreduce"
     case streamingJob = "define-streaming-job"
@@ -13,17 +13,17 @@ enum DefiningForm: String, CaseIterable {
     case healthCheck = "define-health-check"
     case circuitBreaker = "define-circuit-breaker"
 
-    /// Whether programs cannot bind its name.
+    /// Whether programs are forbidden to bind the form's name.
     ///
-    /// Only the forms of the last release are reserved, because released programs may bind the other names.
+    /// Only the forms of the last release are reserved, because existing programs may bind the other names.
     var isReserved: Bool { ![.service, .healthCheck, .circuitBreaker].contains(self) }
 
     /// One row of the table of defining forms.
     struct Definition {
-        /// What follows the name, for error messages.
+        /// The syntax that follows the name, for error messages.
         let operands: String
 
-        /// What the defined name stands for.
+        /// The kind of object that the form defines.
         let role: GlobalTable.Role
 
         /// Records what other forms must know about this one before any form is lowered.

@@ -1,13 +1,13 @@
-/// Tells values that can't be emitted, functions and regular expressions, as far as the text of a program shows them.
+/// A static analysis that finds values that cannot be emitted: functions and regular expressions.
 struct EmittableValues {
     struct Problem {
-        /// What was found: `this is a function`, `parse holds a function`.
+        /// A description of the finding, such as `this is a function` or `parse holds a function`.
         let text: String
         let help: String
         let range: SourceRange
     }
 
-    /// What makes a value one that can't be emitted.
+    /// The type that prevents a value from being emitted.
     private enum Kind {
         case function
         case regex
@@ -29,11 +29,11 @@ struct EmittableValues {
 
     private struct Finding {
         let kind: Kind
-        /// It is an element of the value that was looked into.
+        /// Whether the finding is an element of the examined value.
         var isNested = false
-        /// It is an element of what the name holds.
+        /// Whether the finding is an element of the named variable's value.
         var isInside = false
-        /// Of the global or local that holds it.
+        /// The name of the global or local variable that holds the finding.
         var name: String?
         let range: SourceRange
     }
@@ -41,7 +41,7 @@ struct EmittableValues {
     private var globals: [String: Finding] = [:]
     private var locals: [Int: Finding] = [:]
 
-    /// For messages and states of actors, which may hold builtins, and functions that `define` names.
+    /// Whether builtins and functions named by `define` are allowed, as they are in actor messages and state.
     private let takesNames: Bool
 
     init(_ forms: [Expression], takingNames takesNames: Bool = false) {
@@ -54,7 +54,7 @@ struct EmittableValues {
         }
     }
 
-    /// Takes down what a local is bound to.
+    /// Records the value to which a local variable is bound.
     mutating func note(_ binding: Binding) {
         self.locals[binding.variable.id] = self.find(in: binding.value)
     }
@@ -63,7 +63,7 @@ struct EmittableValues {
         self.locals[function.variable.id] = Finding(kind: .function, range: function.lambda.range)
     }
 
-    /// What is wrong with emitting a value; nil if nothing is, or nothing can be known.
+    /// Returns the reason why a value cannot be emitted, or nil if none is statically known.
     func problem(with value: Expression) -> Problem? {
         guard let finding = self.find(in: value) else { return nil }
         let subject = finding.name ?? "this"

@@ -1,7 +1,6 @@
-/// Checks what needs to know who calls whom: `emit` outside job functions, what only windows have, and what can't travel
-/// to workers.
+/// The checks that need the call graph, such as for `emit` outside jobs and values that cannot be sent to workers.
 ///
-/// It works on lowered forms. A function is *in* a job if `:map` or `:reduce` refers to it, also by way of others.
+/// They run on lowered forms. A function is *in* a job if `:map` or `:reduce` refers to it, directly or indirectly.
 struct FunctionUseCheck {
     private struct Use {
         let owner: CodeOwner
@@ -10,7 +9,7 @@ struct FunctionUseCheck {
         let range: SourceRange
     }
 
-    /// A call, or another use, of a builtin that doesn't work everywhere.
+    /// A call or other use of a builtin that is restricted to certain contexts.
     private struct Site {
         let owner: CodeOwner
         let isInTransaction: Bool
@@ -26,9 +25,9 @@ struct FunctionUseCheck {
     private var emittable: EmittableValues
     private var sendable: EmittableValues
 
-    /// Whether what is visited runs again where others have changed what it reads.
+    /// Whether the code being visited is in a transaction, and so is retried on conflict.
     private var isInTransaction = false
-    /// Globals and locals whose value is bound to this process, with the word for it.
+    /// The variables whose values are bound to this process, with a description of each value.
     private var boundGlobals: [String: String] = [:]
     private var boundLocals: [Int: String] = [:]
     private var namesEventual = false
@@ -56,7 +55,7 @@ struct FunctionUseCheck {
         self.visit(value, .program, tail: .defines(name))
     }
 
-    /// What a function in tail position would be.
+    /// The role that a function in tail position would have.
     private enum Tail {
         case nothing
         case defines(String)
@@ -155,7 +154,7 @@ struct FunctionUseCheck {
         let wasInTransaction = self.isInTransaction
         defer { self.isInTransaction = wasInTransaction }
         for (index, argument) in arguments.enumerated() {
-            // A job reads a map through a cache, so the map itself does not travel.
+            // A job reads a map through a cache, so the map itself is not sent to the workers.
             if builtin == .lookup, index == 0, self.isNameOfMap(argument) { continue }
             self.isInTransaction = wasInTransaction || index == builtin.repeatedArgument
             self.visit(argument, builtin.isRoute && index == 1 ? .task : owner)
@@ -166,7 +165,7 @@ struct FunctionUseCheck {
     private func isNameOfMap(_ value: Expression) -> Bool {
         switch value.kind {
         case .variable: self.boundWord(value) == DataForm.map.noun
-        // The definition may follow the function that uses it; anything but a table or a map fails when it is used.
+        // The definition may follow the function that uses it. Anything other than a table or a map fails at run time.
         case .global: self.boundWord(value) ?? DataForm.map.noun == DataForm.map.noun
         default: false
         }
@@ -193,7 +192,7 @@ struct FunctionUseCheck {
         }
     }
 
-    /// The functions of a `define-distributed-actor`.
+    /// Visits the functions of a `define-distributed-actor`.
     private mutating func visitActor(_ arguments: [Expression]) {
         guard case .map(let entries)? = arguments.last?.kind else { return }
         let option = { (name: String) in entries.first { $0.key.constant == .keyword(name) }?.value.constant }
@@ -215,7 +214,9 @@ struct FunctionUseCheck {
         }
     }
 
-    /// The functions of a service, a health check or a consumer run as tasks, and its other options at the top level.
+    /// Visits a service, health check or consumer.
+    ///
+    /// Its functions run as tasks, and its other options at the top level.
     private mutating func visitTaskDefinition(_ options: Expression, _ owner: CodeOwner) {
         guard case .let(let bindings, _) = options.kind, case .map(let entries)? = bindings.first?.value.kind else {
             return
@@ -238,7 +239,7 @@ struct FunctionUseCheck {
         }
     }
 
-    /// Whose code the function of an option is; nil: the option isn't a function of the job.
+    /// Returns the context of an option's function, or nil if the option is not a job function.
     private static func owner(of option: String, in kind: JobForm.Kind) -> CodeOwner? {
         switch option {
         case "map": kind.isStream ? .streamMap : .batchMap
@@ -250,7 +251,7 @@ struct FunctionUseCheck {
         }
     }
 
-    /// The word for a value that belongs to the running program, if `value` surely is one.
+    /// Returns a description of `value` if it is certain to be bound to the running program, such as a job handle.
     private func boundWord(_ value: Expression) -> String? {
         switch value.kind {
         case .builtin(.submitJob, _): "a job handle"
@@ -319,7 +320,7 @@ struct FunctionUseCheck {
         }
     }
 
-    /// Reports calls of builtins that work in some functions of a job only.
+    /// Reports calls of builtins that are restricted to one kind of function.
     private mutating func check(_ sites: [Site], _ place: LimitedPlace) {
         for site in sites where !place.includes(site.owner) {
             let message = "\(site.builtin.name) works only \(place.text)"
@@ -337,7 +338,7 @@ struct FunctionUseCheck {
         }
     }
 
-    /// The functions that come to one of the sites, themselves or through others, and to which.
+    /// Returns the functions that reach one of the sites, directly or indirectly, with the location of that site.
     private func functions(reaching sites: [Site]) -> [String: SourceRange] {
         var found: [String: SourceRange] = [:]
         var pending: [String] = []
@@ -356,7 +357,7 @@ struct FunctionUseCheck {
         return found
     }
 
-    /// For each global, the functions that refer to it when they are called.
+    /// Returns, for each global, the functions that refer to it when they are called.
     private func callers() -> [String: [String]] {
         var callers: [String: [String]] = [:]
         for use in self.uses {
@@ -365,7 +366,7 @@ struct FunctionUseCheck {
         return callers
     }
 
-    // MARK: What can't travel
+    // MARK: Values that cannot be sent
 
     private mutating func checkTravel() {
         let away = self.names { $0 != .program }
@@ -373,7 +374,7 @@ struct FunctionUseCheck {
         var reported: Set<SourceRange> = []
         for use in self.uses {
             guard let word = self.boundGlobals[use.name] else { continue }
-            // Exact data are in actors as well.
+            // Data structures in the store can also be used in actors.
             let isExact = DataForm.allCases.contains { $0.noun == word }
             let isBound: Bool
             switch use.owner {
@@ -384,7 +385,7 @@ struct FunctionUseCheck {
             guard isBound, reported.insert(use.range).inserted else { continue }
             self.reportTravel(use.name, word, at: use.range)
         }
-        // A strong map in a job is reported above, because it can't travel.
+        // A strongly consistent map in a job is reported above, because it cannot be sent to workers.
         let refusedInJobs = self.hosts.filter { !(self.namesEventual && $0.builtin.acceptsEventual) }
         self.checkHosts(refusedInJobs, in: "a job", "not-in-job", advice: \.adviceInJob) { owner, _ in owner.isJob }
         let others = self.hosts.filter { !$0.builtin.worksInActors }
@@ -411,7 +412,7 @@ struct FunctionUseCheck {
         self.checkHosts(final, in: "a transaction", "not-in-transaction", advice: \.adviceInTransaction) { $1 }
     }
 
-    /// Reports what works in the program, and not where `isThere` says.
+    /// Reports builtins that are allowed at the top level but are used in a context that `isThere` selects.
     private mutating func checkHosts(
         _ hosts: [Site],
         in place: String,
@@ -420,11 +421,11 @@ struct FunctionUseCheck {
         isThere: (_ owner: CodeOwner, _ isInTransaction: Bool) -> Bool
     ) {
         let reported = self.diagnostics.diagnostics.map(\.range)
-        // An argument may say what is wrong already.
+        // An error in one of the arguments may already explain the problem.
         func isReported(_ range: SourceRange) -> Bool {
             reported.contains { $0.start >= range.start && $0.end <= range.end }
         }
-        // A form may stand for several calls.
+        // One form may expand to several calls.
         var seen: Set<SourceRange> = []
         for host in hosts where isThere(host.owner, host.isInTransaction) && !isReported(host.range) {
             guard seen.insert(host.range).inserted else { continue }
@@ -454,7 +455,7 @@ struct FunctionUseCheck {
         )
     }
 
-    /// The globals that code of such owners comes to.
+    /// Returns the globals that are reachable from code in the selected contexts.
     private func names(reachedBy isMeant: (CodeOwner) -> Bool) -> Set<String> {
         var callees: [String: [String]] = [:]
         var pending: [String] = []

@@ -1,4 +1,4 @@
-/// What a program defines at its top level, found before anything is lowered: functions may be used above their
+/// The top-level definitions of a program, collected before lowering so that functions can be used before their
 /// definition.
 struct GlobalTable {
     enum Role {
@@ -6,7 +6,7 @@ struct GlobalTable {
         case value
         case job
         case actor
-        /// Defined by an unknown form, which has been reported.
+        /// A name defined by an unknown form, which has already been reported.
         case unavailable
     }
 
@@ -16,9 +16,9 @@ struct GlobalTable {
     }
 
     private(set) var globals: [String: Global] = [:]
-    /// In order of definition.
+    /// The names in order of definition.
     private(set) var names: [String] = []
-    /// The second and later definitions of one name.
+    /// The second and later definitions of any name.
     private(set) var redefinitions: [(name: String, range: SourceRange)] = []
     private(set) var actors = ActorTable()
     private(set) var healthChecks: Set<String> = []
@@ -86,7 +86,7 @@ extension SyntaxNode {
         if case .symbol(let name) = self.kind { name } else { nil }
     }
 
-    /// The parameter forms of a `lambda` or `fn`; nil also where they don't say how many arguments it takes.
+    /// The parameters of a `lambda` or `fn`, or nil for other forms and for functions without a fixed argument count.
     var lambdaParameters: [SyntaxNode]? {
         guard case .list(let items) = self.kind, items.count >= 2 else { return nil }
         guard let head = items[0].symbol, head == "lambda" || head == "fn" else { return nil }
@@ -94,7 +94,7 @@ extension SyntaxNode {
         return parameters
     }
 
-    /// What other languages write before a parameter that takes all further arguments.
+    /// Whether this is a symbol that other Lisps use to introduce variadic parameters.
     var isRestMarker: Bool {
         switch self.symbol {
         case "&", ".", "&rest", "&optional", "&key", "&body": true

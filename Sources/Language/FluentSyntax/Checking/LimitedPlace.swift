@@ -54,7 +54,7 @@ package enum LimitedPlace: CaseIterable, Sendable {
         }
     }
 
-    /// What a function does that calls one of them.
+    /// A phrase that describes what a function does by calling one of the restricted builtins.
     var deed: String {
         switch self {
         case .window: "asks for its window"

@@ -1,12 +1,15 @@
 import CoreTypes
 
-/// Finds what somebody probably meant.
+/// Spelling suggestions for misspelt names.
 package enum NearestName {
-    /// Every shorter name is near to some other one, and longer ones aren't compared.
+    /// The name lengths that get suggestions.
+    ///
+    /// Shorter names are close to too many others, and longer ones are not compared.
     private static let lengths = 3...64
 
-    /// The candidate with the smallest edit distance to `name`, if it is small enough to be a slip; of several, the
-    /// first in alphabetical order.
+    /// Returns the candidate with the smallest edit distance to `name`, if it is close enough to be a typo.
+    ///
+    /// Ties are broken alphabetically.
     package static func find(_ name: String, among candidates: some Sequence<String>) -> String? {
         let length = name.utf8.count
         guard Self.lengths.contains(length) else { return nil }
@@ -16,6 +19,6 @@ package enum NearestName {
 }
 
 extension String {
-    /// What somebody probably meant who wrote this; nil where no candidate is near.
+    /// Returns the candidate of which this string is probably a misspelling, or nil if none is close.
     package func nearest(among candidates: [String]) -> String? { NearestName.find(self, among: candidates) }
 }

@@ -1,11 +1,11 @@
-/// The local names that can be seen at one place, and the functions around it.
+/// The local variables that are visible at one point in a program, and the enclosing functions.
 struct Scope {
     struct Local {
         let variable: Variable
         let range: SourceRange
-        /// How many functions are around its binding.
+        /// The number of functions that enclose the binding.
         let functionDepth: Int
-        /// How many arguments it takes, when it is bound to a function as written.
+        /// The number of parameters, if the variable is bound to a function literal.
         let parameterCount: Int?
         let warnsWhenUnused: Bool
         var isUsed = false
@@ -21,7 +21,7 @@ struct Scope {
     private var functions: [Function] = []
     private var nextID = 0
 
-    /// What ``leave(_:)`` takes to undo the bindings made since.
+    /// A marker to pass to ``leave(_:)`` to undo all later bindings.
     var mark: Int { self.locals.count }
 
     mutating func bind(
@@ -45,7 +45,7 @@ struct Scope {
         return variable
     }
 
-    /// Ends the bindings made since `mark`, and returns those that nothing used and that are worth a word.
+    /// Removes the bindings made since `mark`, and returns the unused ones that should produce a warning.
     mutating func leave(_ mark: Int) -> [Local] {
         var unused: [Local] = []
         while self.locals.count > mark {
@@ -60,12 +60,12 @@ struct Scope {
         self.functions.append(Function())
     }
 
-    /// Returns what the function captured, in order of first use.
+    /// Leaves a function and returns the variables that it captured, in order of first use.
     mutating func leaveFunction() -> [Variable] {
         self.functions.removeLast().captured
     }
 
-    /// The innermost local of this name; it counts as used, and as captured by the functions between.
+    /// Returns the innermost local with this name, and marks it as used and as captured by the intervening functions.
     mutating func resolve(_ name: String) -> Local? {
         guard let index = self.indicesByName[name]?.last else { return nil }
         self.locals[index].isUsed = true
@@ -79,17 +79,19 @@ struct Scope {
 
     func contains(_ name: String) -> Bool { self.indicesByName[name]?.isEmpty == false }
 
-    /// The innermost local of this name, without counting that as a use.
+    /// Returns the innermost local with this name without marking it as used.
     func local(_ name: String) -> Local? {
         self.indicesByName[name]?.last.map { self.locals[$0] }
     }
 
-    /// Marks a name as used by something that isn't lowered.
+    /// Marks a name as used by code that is not lowered.
     mutating func noteUse(of name: String) {
         guard let index = self.indicesByName[name]?.last else { return }
         self.locals[index].isUsed = true
     }
 
-    /// Every name that can be seen, innermost last; a name may come twice.
+    /// All visible names, innermost last.
+    ///
+    /// A name may appear more than once.
     var names: [String] { self.locals.map(\.variable.name) }
 }

@@ -1,4 +1,6 @@
-/// The forms whose arguments aren't simply evaluated: their names can't be defined or bound.
+/// The forms that do not simply evaluate their arguments.
+///
+/// Their names cannot be defined or bound.
 enum SpecialForm: String, CaseIterable {
     case lambda
     case fn
@@ -22,17 +24,17 @@ enum SpecialForm: String, CaseIterable {
     case assign = "set!"
     case quote
 
-    /// Whether a name belongs to a special form or a defining form.
+    /// Returns whether a name belongs to a special form or a reserved defining form.
     static func isForm(_ name: String) -> Bool {
         SpecialForm(rawValue: name) != nil || DefiningForm(rawValue: name)?.isReserved == true
     }
 
-    /// The usage of the special form or defining form with this name.
+    /// Returns the usage of the special form or defining form with this name.
     static func usage(of name: String) -> String? {
         SpecialForm(rawValue: name)?.usage ?? DefiningForm(rawValue: name)?.usage
     }
 
-    /// Words that only mean something inside another form, and which.
+    /// Returns the form in which a word such as `else` is meaningful, or nil for other words.
     static func form(containing word: String) -> String? {
         switch word {
         case "else": "cond"
@@ -41,7 +43,7 @@ enum SpecialForm: String, CaseIterable {
         }
     }
 
-    /// How it is written, for messages.
+    /// The syntax of the form, for error messages.
     var usage: String {
         switch self {
         case .lambda: "(lambda (a b) body…)"

@@ -1,4 +1,4 @@
-/// Calls that make what an option of a streaming job takes: a window, a watermark, a trigger.
+/// A constructor for the value of a streaming job's option: a window, a watermark or a trigger.
 package enum StreamSetting: String, CaseIterable, Sendable {
     case tumblingWindow = "tumbling-window"
     case slidingWindow = "sliding-window"
@@ -8,7 +8,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
     case outOfOrderness = "bounded-out-of-orderness"
     case trigger
 
-    /// The most records that a count may ask for.
+    /// The maximum record count of a window or trigger.
     package static let countLimit: Int64 = 1_000_000_000
 
     package var isWindow: Bool {
@@ -30,13 +30,13 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         }
     }
 
-    /// What a value must be.
+    /// A constraint on a value.
     fileprivate enum Rule {
         case span(atLeast: Int64)
-        /// A span, or months.
+        /// A duration or a number of months.
         case windowLength
         case zone
-        /// How many records.
+        /// A number of records.
         case count
         case word([String])
     }
@@ -68,7 +68,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         return min(all, 1)...all
     }
 
-    /// Something wrong with a value.
+    /// A problem with a value.
     package struct Problem {
         package enum Place {
             case argument(Int)
@@ -80,12 +80,12 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         package let help: String
     }
 
-    /// What is wrong with the values of a call whose shape is right.
+    /// Validates the values of a call whose structure is correct.
     ///
     /// - Parameters:
-    ///   - arguments: Nil: not known yet.
-    ///   - options: By name; nil: not known yet.
-    /// - Returns: At most one for each value.
+    ///   - arguments: The arguments, with nil for each one that is not known yet.
+    ///   - options: The options by name, with nil for each value that is not known yet.
+    /// - Returns: At most one problem for each value.
     package func problems(arguments: [Constant?], options: [(name: String, value: Constant?)]) -> [Problem] {
         var found: [Problem] = []
         for (index, (parameter, value)) in zip(self.parameters, arguments).enumerated() {
@@ -107,7 +107,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         return found
     }
 
-    /// A window that follows a clock is made of whole days, or whatever its slide is.
+    /// Checks that a sliding window with a time zone has a slide, and that its size is a multiple of that slide.
     private func slideProblem(_ arguments: [Constant?], _ options: [(name: String, value: Constant?)]) -> Problem? {
         guard self == .slidingWindow, options.contains(where: { $0.name == "zone" }) else { return nil }
         let help = "write (sliding-window \"7 d\" \"1 d\" :zone \"Europe/Berlin\")"
@@ -168,7 +168,7 @@ extension StreamSetting.Rule {
 extension Constant {
     fileprivate var milliseconds: Int64? { TimeSpan.milliseconds(of: self) }
 
-    /// How long a window is at least.
+    /// The minimum length of the window in milliseconds.
     fileprivate var windowMilliseconds: Int64? {
         TimeSpan.months(of: self).map { $0 * 28 * 86_400_000 } ?? self.milliseconds
     }

@@ -1,13 +1,15 @@
-/// Collects what is wrong with one program, up to a limit.
+/// A collection of the diagnostics for one program, up to a limit.
 struct DiagnosticList {
-    /// More than this many are of no use to a reader: the rest is counted, not kept.
+    /// The maximum number of diagnostics that are kept.
+    ///
+    /// Further ones are only counted.
     static let countLimit = 200
 
     private(set) var diagnostics: [Diagnostic] = []
     private(set) var hasErrors = false
     private var droppedCount = 0
 
-    /// Whether anything reported from now on is only counted.
+    /// Whether the limit has been reached, so that further diagnostics are only counted.
     var isFull: Bool { self.diagnostics.count >= Self.countLimit }
 
     mutating func error(_ code: String, _ message: String, help: String = "", at range: SourceRange) {
@@ -18,7 +20,8 @@ struct DiagnosticList {
         self.add(Diagnostic(.warning, code, message, help: help, at: range))
     }
 
-    /// Whether an error was reported inside `range`: what stands there was replaced, and says nothing.
+    /// Returns whether an error was reported inside `range`, in which case the code there was replaced by a
+    /// placeholder.
     func hasError(in range: SourceRange) -> Bool {
         self.diagnostics.contains {
             $0.severity == .error && $0.range.start >= range.start && $0.range.end <= range.end
@@ -34,9 +37,9 @@ struct DiagnosticList {
         self.diagnostics.append(diagnostic)
     }
 
-    /// What was collected, by position; at one position errors come first.
+    /// Returns the diagnostics sorted by position, with errors before warnings at the same position.
     ///
-    /// The last one says how many were left out, if any were.
+    /// If any were dropped, a final diagnostic reports how many.
     func sorted() -> [Diagnostic] {
         let numbered = self.diagnostics.enumerated().sorted { left, right in
             let (first, second) = (left.element, right.element)

@@ -1,6 +1,8 @@
-/// Writes diagnostics for people.
+/// A renderer that formats diagnostics as human-readable text.
 package struct DiagnosticRenderer {
-    /// Longer source lines are cut around the place in question.
+    /// The maximum length of a source excerpt.
+    ///
+    /// Longer lines are truncated around the error location.
     private static let lineLengthLimit = 160
 
     private let source: SourceFile
@@ -9,13 +11,15 @@ package struct DiagnosticRenderer {
         self.source = source
     }
 
-    /// Each as `file:line:column: error[code]: message`, the source line, a caret under the place, and the advice;
-    /// an empty line between two.
+    /// Renders diagnostics, separated by blank lines.
+    ///
+    /// Each consists of `file:line:column: error[code]: message`, the source line, carets under the location, and the
+    /// advice.
     package func text(_ diagnostics: [Diagnostic]) -> String {
         diagnostics.map(self.text).joined(separator: "\n")
     }
 
-    /// One, with a newline at the end.
+    /// Renders one diagnostic, ending with a newline.
     package func text(_ diagnostic: Diagnostic) -> String {
         let severity = diagnostic.severity.rawValue
         var text = "\(self.source.position(of: diagnostic.range.start)): \(severity)[\(diagnostic.code)]: "
@@ -25,7 +29,7 @@ package struct DiagnosticRenderer {
         return text
     }
 
-    /// The source line, and a line with carets below the range's part of it.
+    /// Returns the source line, followed by a line with carets under the range.
     private func excerpt(_ range: SourceRange) -> String {
         let (start, end) = (self.source.location(of: range.start), self.source.location(of: range.end))
         let (previous, current) = self.source.lines(at: range.start)
@@ -37,7 +41,7 @@ package struct DiagnosticRenderer {
         var shown = cut > 0 ? "…" : ""
         var marks = cut > 0 ? " " : ""
         for (offset, scalar) in visible.enumerated() {
-            // Control characters would garble the terminal; a tab keeps its width in both lines.
+            // Control characters would garble the terminal. A tab is kept in both lines so that they stay aligned.
             let isTab = scalar == "\t"
             let safe = !isTab && scalar.isControl ? "\u{FFFD}" : scalar
             shown.unicodeScalars.append(safe)
@@ -46,7 +50,7 @@ package struct DiagnosticRenderer {
             marks += String(repeating: mark, count: isTab ? 1 : safe.columnCount)
         }
         if cut + visible.count < line.count { shown += "…" }
-        // At the end of a line, or under what has no width, there is a mark too.
+        // Show a caret even at the end of a line or under zero-width characters.
         if !marks.contains("^") { marks += "^" }
         return "  \(shown)\n  \(marks)\n"
     }

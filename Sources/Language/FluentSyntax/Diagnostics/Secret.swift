@@ -1,4 +1,4 @@
-/// What must never appear in a plan, a log or a page.
+/// The detection and masking of secrets, which must never appear in a plan, a log or a web page.
 package enum Secret {
     package static let mask = "********"
 
@@ -7,13 +7,13 @@ package enum Secret {
         "authorization",
     ]
 
-    /// Whether an option of this name holds a secret.
+    /// Returns whether an option with this name holds a secret.
     package static func isSecret(_ name: String) -> Bool {
         let name = name.lowercased()
         return name.hasPrefix("sasl.") || Self.marks.contains { Self.contains(name, $0) }
     }
 
-    /// The text with `user:password@` of addresses masked.
+    /// Returns the text with the `user:password@` part of a URL masked.
     package static func withoutCredentials(_ text: String) -> String {
         guard let scheme = Self.index(of: "://", in: Array(text.utf8)) else { return text }
         let bytes = Array(text.utf8)
@@ -25,9 +25,10 @@ package enum Secret {
             + String(decoding: bytes[at...], as: UTF8.self)
     }
 
-    /// A program's line with what stands in quotes behind the name of a secret masked, each character for itself.
+    /// Returns a source line in which each string literal that follows the name of a secret is masked character by
+    /// character.
     ///
-    /// `former` is the line before it, which may end with the name.
+    /// `former` is the previous line, which may end with such a name.
     static func masking(_ line: [Unicode.Scalar], behind former: [Unicode.Scalar]) -> [Unicode.Scalar] {
         var scanner = SecretScanner()
         _ = scanner.masked(former)
@@ -45,7 +46,7 @@ package enum Secret {
     }
 }
 
-/// Reads the words of lines for ``Secret/masking(_:behind:)``.
+/// A scanner that tokenises source lines for ``Secret/masking(_:behind:)``.
 private struct SecretScanner {
     /// Whether the last word names a secret.
     private var isBehindName = false
@@ -71,7 +72,7 @@ private struct SecretScanner {
                 self.note(line[start..<place])
             case " ", "\t", ",", "'": place += 1
             default:
-                // A computed value has no secret in quotes, but perhaps the name of a parameter.
+                // A quoted string in a computed value is not the secret itself, but may be the name of a parameter.
                 self.isBehindName = false
                 place += 1
             }
@@ -85,7 +86,7 @@ private struct SecretScanner {
         self.isBehindName = Secret.isSecret(String(name))
     }
 
-    /// The quote that ends a text, or the end of the line.
+    /// Returns the index of the quote that closes a string, or the end of the line.
     private static func end(ofTextFrom start: Int, in line: [Unicode.Scalar]) -> Int {
         var place = start
         while place < line.count, line[place] != "\"" { place += line[place] == "\\" ? 2 : 1 }

@@ -1,10 +1,12 @@
 extension Unicode.Scalar {
-    /// Whether a terminal may act on it instead of showing it: C0, delete and C1.
+    /// Whether the scalar is a control character that a terminal may interpret: C0, DEL or C1.
     package var isControl: Bool { self.value < 0x20 || (0x7F...0x9F).contains(self.value) }
 
-    /// How many columns a terminal needs for it: none for what is drawn over the scalar before, two for wide scripts.
+    /// The width in terminal columns: zero for combining and format characters, two for wide scripts, and otherwise
+    /// one.
     ///
-    /// Source: Unicode Standard Annex 11, its wide blocks; scalars that only some fonts draw wide count as one.
+    /// Source: the wide blocks of Unicode Standard Annex 11. Scalars that only some fonts draw wide count as one
+    /// column.
     var columnCount: Int {
         if self.value < 0x300 { return 1 }
         switch self.properties.generalCategory {
@@ -21,8 +23,9 @@ extension Unicode.Scalar {
 }
 
 extension String {
-    /// The text with control characters written as `\u{1b}`, as in a string of a program; `letter` is another one's for
-    /// the `u`: in a regular expression it is `x`.
+    /// Returns the text with control characters escaped as in a FluentAI string, such as `\u{1b}`.
+    ///
+    /// `letter` replaces the `u`, and is `x` for a regular expression.
     package func escapingControls(letter: String = "u") -> String {
         guard self.unicodeScalars.contains(where: \.isControl) else { return self }
         var result = ""

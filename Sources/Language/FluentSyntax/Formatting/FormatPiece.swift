@@ -1,7 +1,7 @@
-/// One form as the formatter sees it: its text, or its brackets and what is between them.
+/// The formatter's representation of one form: either its text, or its brackets and their contents.
 struct FormatPiece {
     enum Content {
-        /// As written, so that `60_000` and escapes stay.
+        /// An atom exactly as written, which preserves `60_000` and escapes.
         case atom(String)
         case brackets(open: String, close: String, [FormatEntry])
         indirect case quote(FormatPiece)
@@ -10,31 +10,31 @@ struct FormatPiece {
     let content: Content
     let node: SyntaxNode
 
-    /// The width on one line; nil if it was on several, or holds a comment.
+    /// The width on a single line, or nil if the form spanned several lines or contains a comment.
     let flatWidth: Int?
 
-    /// Whether it is what an actor does with messages.
+    /// Whether the form is an actor's `receive` clause.
     var isReceive: Bool { self.node.headSymbol == ActorForms.receive }
 }
 
-/// Something between two brackets, or at the top level.
+/// A form or comment inside brackets or at the top level.
 enum FormatEntry {
     case piece(FormatPiece, before: FormatGap)
     case comment(String, before: FormatGap)
 }
 
-/// How the author separated two entries.
+/// The whitespace by which the author separated two entries.
 enum FormatGap {
     case sameLine
     case newLine
     case blankLine
 }
 
-/// Builds the pieces of a file that reads without errors.
+/// A builder of the format pieces of a file that has no syntax errors.
 struct FormatPieceBuilder {
     private let source: SourceFile
     private let comments: [SourceRange]
-    /// Of the next comment that isn't part of a piece yet.
+    /// The index of the next comment that has not been added to a piece.
     private var commentIndex = 0
 
     init(source: SourceFile, comments: [SourceRange]) {
@@ -42,7 +42,7 @@ struct FormatPieceBuilder {
         self.comments = comments
     }
 
-    /// The entries between `start` and `end`.
+    /// Returns the entries between `start` and `end`.
     mutating func entries(_ nodes: [SyntaxNode], from start: Int, to end: Int) -> [FormatEntry] {
         var entries: [FormatEntry] = []
         var position = start
@@ -50,7 +50,7 @@ struct FormatPieceBuilder {
             self.takeComments(before: node.range.start, &position, into: &entries)
             let gap = self.gap(from: position, to: node.range.start)
             let piece = self.piece(node)
-            // Comments between a quote and its form have no place on the line: they go before the quote.
+            // A comment between a quote and its form cannot stay there, so it moves before the quote.
             let hoisted = self.takeHoisted(within: node)
             for comment in hoisted { entries.append(.comment(comment, before: .newLine)) }
             entries.append(.piece(piece, before: hoisted.isEmpty ? gap : .newLine))
@@ -120,7 +120,7 @@ struct FormatPieceBuilder {
         var width = 2 + max(0, entries.count - 1)
         for (index, entry) in entries.enumerated() {
             guard case .piece(let piece, let gap) = entry, let inner = piece.flatWidth else { return nil }
-            // Where the first element stands says nothing about the form.
+            // A line break before the first element does not make the form multi-line.
             guard index == 0 || gap == .sameLine else { return nil }
             width += inner
         }

@@ -1,32 +1,32 @@
-/// How the lines after the first of a form are indented, and where it is broken when it must be.
+/// The rules for indenting the continuation lines of a form and for breaking it if it is too long.
 struct FormatStyle {
     enum Indentation {
-        /// Two columns: forms with a body, and options.
+        /// An indent of two columns, for forms with a body or options.
         case body
-        /// Below the first argument.
+        /// Alignment with the first argument.
         case arguments
-        /// One column: elements of data.
+        /// An indent of one column, for the elements of data.
         case elements
     }
 
-    /// What a form is to the one around it.
+    /// The role of a form within its enclosing form.
     enum Role {
         case code
-        /// Quoted, or a pattern: nothing in it is called.
+        /// Quoted data or a pattern, which contains no calls.
         case elements
         case parameters
-        /// A condition or pattern, and what follows from it.
+        /// A condition or pattern, followed by its body.
         case clause(hasPattern: Bool)
-        /// Names and values, as pairs in brackets or in turn.
+        /// Names and values, either as bracketed pairs or alternating.
         case bindings
     }
 
     let indentation: Indentation
-    /// So many elements after the head stay on its line when the form is broken.
+    /// The number of elements after the head that stay on its line when the form is broken.
     let headerCount: Int
-    /// Keywords begin a line, with their value.
+    /// Whether each keyword starts a new line, together with its value.
     let breaksBeforeOptions: Bool
-    /// Elements come in twos.
+    /// Whether the elements form pairs.
     let isPaired: Bool
 
     init(_ node: SyntaxNode, role: Role) {
@@ -61,7 +61,7 @@ struct FormatStyle {
         self.isPaired = isPaired
     }
 
-    /// How many elements belong to the head.
+    /// The number of header elements of each form that has a body.
     private static let bodyForms = [
         "define": 1, "lambda": 1, "fn": 1, "let": 1, "letrec": 1, "for": 1, "when": 1, "unless": 1, "match": 1,
         "catch": 1, "window": 1, "process": 1, "deduplicate": 1, "on-event": 0, "on-timer": 0, "cond": 0, "do": 0,
@@ -75,12 +75,12 @@ struct FormatStyle {
         return !Self.bindsInBrackets(node)
     }
 
-    /// `((a 1) (b 2))` and not `[a 1 b 2]`.
+    /// Returns whether bindings are written as `((a 1) (b 2))` rather than `[a 1 b 2]`.
     private static func bindsInBrackets(_ node: SyntaxNode) -> Bool {
         node.elements?.first?.elements != nil
     }
 
-    /// What the element at `index` is to a form that has this role itself.
+    /// Returns the role of the element at `index` in a form that itself has the given role.
     static func role(at index: Int, of node: SyntaxNode, role: Role) -> Role {
         switch role {
         case .elements, .parameters: return .elements

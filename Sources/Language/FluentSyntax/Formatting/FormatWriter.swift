@@ -1,6 +1,6 @@
-/// Writes pieces, keeping count of the column.
+/// A writer of format pieces that tracks the current column.
 struct FormatWriter {
-    /// Lines are kept at most this long where that is possible.
+    /// The maximum line length, which is exceeded only if a line cannot be broken.
     static let columnLimit = 100
 
     private(set) var text = ""
@@ -28,7 +28,7 @@ struct FormatWriter {
 
     // MARK: Pieces
 
-    /// Writes a piece at the current column; `reserve` columns are needed after it on its last line.
+    /// Writes a piece at the current column, leaving `reserve` columns free after it on its last line.
     private mutating func write(_ piece: FormatPiece, role: FormatStyle.Role, reserve: Int) {
         if let width = piece.flatWidth, self.column + width + reserve <= Self.columnLimit {
             return self.writeFlat(piece)
@@ -116,12 +116,12 @@ struct FormatWriter {
     }
 }
 
-/// Where the elements of one broken form go.
+/// The layout state for the elements of one multi-line form.
 struct FormatLayout {
     private let node: SyntaxNode
     private let formRole: FormatStyle.Role
     private let style: FormatStyle
-    /// The author had it on one line, which is too long.
+    /// Whether the form was written on one line that is too long, so that the formatter chooses the breaks.
     private let breaksItself: Bool
     private let breaksEveryElement: Bool
     private let start: Int
@@ -130,7 +130,7 @@ struct FormatLayout {
     private var argumentColumn: Int?
 
     var hasBroken = false
-    /// Of the element placed last.
+    /// The role of the element that was placed last.
     private(set) var role = FormatStyle.Role.code
 
     init(_ piece: FormatPiece, role: FormatStyle.Role, column: Int) {
@@ -149,7 +149,7 @@ struct FormatLayout {
         self.breaksEveryElement = hasInnerBrackets || self.style.indentation != .elements || self.style.isPaired
     }
 
-    /// The column of a line that begins inside the form.
+    /// The indentation of continuation lines inside the form.
     var indent: Int {
         switch self.style.indentation {
         case .elements: self.start + 1
@@ -158,10 +158,10 @@ struct FormatLayout {
         }
     }
 
-    /// Whether the next element begins a line.
+    /// Returns whether the next element starts a new line.
     func breaks(before piece: FormatPiece, gap: FormatGap, column: Int, reserve: Int) -> Bool {
         if gap != .sameLine { return true }
-        // Clauses of a broken form don't share lines.
+        // In a multi-line form, each clause has its own line.
         if case .clause = FormatStyle.role(at: self.index, of: self.node, role: self.formRole) { return true }
         let isKey = self.isKey(piece)
         if self.style.breaksBeforeOptions, isKey || piece.isReceive && !self.isValue { return true }
@@ -173,14 +173,14 @@ struct FormatLayout {
         return column + 1 + width + reserve > FormatWriter.columnLimit
     }
 
-    /// Arguments move to a line of their own when they would begin far to the right and don't fit.
+    /// Returns whether the first argument moves to a new line because it would start far to the right and not fit.
     private func breaksFirstArgument(_ piece: FormatPiece, column: Int) -> Bool {
         guard self.style.indentation == .arguments, self.index == 1 else { return false }
         guard self.breaksItself, let width = piece.flatWidth else { return false }
         return column + 1 + width > FormatWriter.columnLimit && column > self.start + FormatWriter.columnLimit / 5
     }
 
-    /// Notes the element that is written at `column`.
+    /// Records that an element is written at `column`.
     mutating func place(_ piece: FormatPiece, at column: Int, isOnFirstLine: Bool) {
         if self.index == 1, isOnFirstLine { self.argumentColumn = column }
         self.role = FormatStyle.role(at: self.index, of: self.node, role: self.formRole)
@@ -193,7 +193,7 @@ struct FormatLayout {
         return piece.node.keywordName != nil
     }
 
-    /// The second of two that stay together.
+    /// Whether the next element is the second of a pair that stays on one line.
     private var isValue: Bool {
         self.expectsValue || (self.style.isPaired && !self.index.isMultiple(of: 2))
     }

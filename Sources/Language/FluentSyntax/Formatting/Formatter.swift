@@ -1,11 +1,11 @@
-/// Lays out programs: two columns of indentation for bodies, one option per line, single blank lines.
+/// The source formatter, which indents bodies by two columns, puts one option on each line and collapses blank lines.
 ///
-/// Lines that the author broke stay broken, and comments stay where they are; what changes is white space between
-/// forms only, so that the output reads as the same tree. Formatting twice is formatting once.
+/// The author's line breaks and comments are preserved. Only whitespace between forms changes, so the output parses to
+/// the same tree. Formatting is idempotent.
 package enum Formatter {
     package enum Result: Hashable, Sendable {
         case formatted(String)
-        /// The program doesn't read; it is left as it is.
+        /// The program has syntax errors and is left unchanged.
         case unreadable([Diagnostic])
     }
 

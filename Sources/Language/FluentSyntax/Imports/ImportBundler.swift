@@ -1,7 +1,7 @@
-/// Resolves the `import` forms of a program into one text.
+/// A bundler that resolves the `import` forms of a program into a single text.
 ///
-/// The caller reads the files. Only commands do so: a node checks the text that it receives, and never opens a path
-/// that an `import` names.
+/// The caller reads the files, and only command-line tools do so. A node checks the text that it receives and never
+/// opens a path that an `import` names.
 package struct ImportBundler {
     /// A file of the program.
     package struct File: Sendable {
@@ -31,12 +31,12 @@ package struct ImportBundler {
         package let diagnostics: [Diagnostic]
     }
 
-    /// Reads the file that an `import` in `importer` names.
+    /// A function that reads the file that an `import` in `importer` names.
     package typealias Loader = (_ path: String, _ importer: File) throws(Unreadable) -> File
 
     static let formName = "import"
     static let depthLimit = 32
-    /// The limit on evaluated `import` forms, including those that name a file again.
+    /// The maximum number of evaluated `import` forms, including repeated imports of the same file.
     static let importLimit = 10_000
     static let byteLimit = 16 << 20
 
@@ -56,7 +56,7 @@ package struct ImportBundler {
         return SourceFile(name: main.source.name, bytes: bundler.bundle.bytes)
     }
 
-    /// A file that defines `import` calls its own function.
+    /// Returns the `import` forms of a file, or none if the file defines its own function named `import`.
     private static func imports(in forms: [SyntaxNode]) -> [SyntaxNode] {
         let imports = forms.filter { $0.headSymbol == self.formName }
         return imports.isEmpty || GlobalTable(forms)[self.formName] != nil ? [] : imports

@@ -4,11 +4,11 @@
 /// segments. Each has a header comment, `;#source BYTES LINE PATH`, then that many bytes and a newline. The path is
 /// relative to the main file and is empty for the main file, so the bytes do not depend on the working directory.
 struct ProgramBundle {
-    /// A run of bytes that were copied from one file.
+    /// A range of bytes that was copied from one file.
     struct Segment: Sendable {
-        /// The offset of its first byte in the bundle.
+        /// The offset of the segment's first byte in the bundle.
         let start: Int
-        /// The number of its first line in the file.
+        /// The line number of the segment's first line in its file.
         let line: Int
         let path: String
     }
@@ -31,7 +31,9 @@ struct ProgramBundle {
         self.bytes.append(TextByte.newline)
     }
 
-    /// Returns nil unless the whole text is a bundle; an edited bundle is treated as a single file.
+    /// Returns the segments, or nil unless the whole text is a bundle.
+    ///
+    /// An edited bundle is treated as a single file.
     static func segments(of bytes: [UInt8]) -> [Segment]? {
         var segments: [Segment] = []
         var rest = bytes[...]

@@ -1,12 +1,12 @@
 import CoreTypes
 
-/// The calls of sources and sinks in a program, until it is known what each is for.
+/// The source and sink calls in a program, collected so that they can be checked once their roles are known.
 struct ConnectorCalls {
     struct Call {
         let name: String
         let arguments: [Expression]
         let options: [JobForm.Option]
-        /// Of the keywords, in the order of the options.
+        /// The source ranges of the keywords, in option order.
         let keywords: [SourceRange]
         let range: SourceRange
     }
@@ -16,9 +16,9 @@ struct ConnectorCalls {
     private var rolesOfNames: [String: Set<ConnectorRole>] = [:]
     private var definitions: [SourceRange: String] = [:]
     private var values: [String: Expression] = [:]
-    /// What streams read whose `:time` isn't given.
+    /// The sources of streams that have no `:time` option.
     private(set) var untimedSources: [Expression] = []
-    /// Of calls among the options of others: `(csv …)`.
+    /// The enclosing call of each call that is nested in an option, such as `(csv …)`.
     private var outerCalls: [SourceRange: Call] = [:]
 
     mutating func add(_ call: Call) {
@@ -28,7 +28,7 @@ struct ConnectorCalls {
         }
     }
 
-    /// Takes down that a value is what a name was defined as.
+    /// Records the value of a top-level definition.
     mutating func noteDefinition(of name: String, as value: Expression) {
         self.definitions[value.range] = name
         self.values[name] = value
@@ -40,12 +40,12 @@ struct ConnectorCalls {
         return self.values[name] ?? value
     }
 
-    /// Takes down a source of a stream that says nothing of the time of its records.
+    /// Records the source of a stream that does not specify the event time of its records.
     mutating func noteUntimed(_ source: Expression) { self.untimedSources.append(source) }
 
-    /// The calls that a source surely consists of, each with the place where a message points.
+    /// Returns the calls that a source is known to consist of, each with the location for diagnostics.
     ///
-    /// `followsNames`: Whether names stand for what they were defined as, which itself is taken as it is written.
+    /// If `followsNames` is true, global names are resolved to their definitions, but only by one level.
     func parts(of source: Expression, followsNames: Bool = true) -> [(name: String, range: SourceRange)] {
         switch source.kind {
         case .connector(ConnectorName.union.rawValue, let arguments, let options):
@@ -58,7 +58,7 @@ struct ConnectorCalls {
         }
     }
 
-    /// Takes down what a source or sink is for; a value may be one, a name of one, or one of two.
+    /// Records the role of a source or sink, which may be given as a call, a global name or a conditional.
     mutating func noteRole(_ role: ConnectorRole, of value: Expression) {
         switch value.kind {
         case .connector: self.roles[value.range, default: []].insert(role)
@@ -70,7 +70,9 @@ struct ConnectorCalls {
         }
     }
 
-    /// What a call is for, as far as that is known; nil stands for anything.
+    /// Returns the known roles of a call.
+    ///
+    /// A nil element means that the role is unknown.
     func roles(of call: Call) -> [ConnectorRole?] {
         if let outer = self.outerCalls[call.range] { return self.roles(of: outer) }
         let named = self.definitions[call.range].flatMap { self.rolesOfNames[$0] } ?? []
@@ -80,7 +82,7 @@ struct ConnectorCalls {
 }
 
 extension Lowering {
-    /// Reports what is wrong with calls by what their connectors say.
+    /// Validates the source and sink calls against their connectors.
     mutating func checkConnectorCalls(_ connectors: any ConnectorChecking) {
         for call in self.connectorCalls.calls {
             var warnings: Set<String> = []
@@ -93,7 +95,7 @@ extension Lowering {
                         self.diagnostics.error(problem.code, problem.message, help: problem.help, at: place)
                         continue
                     }
-                    // It may be read and written.
+                    // The same call may be used as both a source and a sink, so report each warning only once.
                     guard warnings.insert(problem.message).inserted else { continue }
                     self.diagnostics.warning(problem.code, problem.message, help: problem.help, at: place)
                 }
@@ -102,7 +104,7 @@ extension Lowering {
         self.checkTimes(connectors)
     }
 
-    /// Reports streams that nobody tells the time of their records.
+    /// Reports streams whose records have no event time.
     private mutating func checkTimes(_ connectors: any ConnectorChecking) {
         for source in self.connectorCalls.untimedSources where !self.diagnostics.hasError(in: source.range) {
             let parts = self.connectorCalls.parts(of: source)

@@ -1,4 +1,4 @@
-/// `define-distributed-actor`: a builtin with options, whose functions get the state and a message.
+/// The lowering of `define-distributed-actor` to a builtin call whose function takes the state and a message.
 extension Lowering {
     private static let receiveUsage = "(receive ((name argument…) body…)…)"
 
@@ -100,7 +100,7 @@ extension Lowering {
         self.diagnostics.error("option-value", message, help: help, at: option.value.range)
     }
 
-    /// A function without parameters around a form: it is evaluated for each actor.
+    /// Wraps a form in a function without parameters, so that it is evaluated for each actor.
     private mutating func lowerAnswer(_ value: SyntaxNode) -> Expression {
         let function = FunctionText(name: "", parameters: [], body: [value], range: value.range)
         return Expression(.lambda(self.lowerFunction(function)), range: value.range)
@@ -128,7 +128,8 @@ extension Lowering {
         return found
     }
 
-    /// Lowers `(receive ((increment n) …)…)` to a function of the state and a message, which answers whether it took it.
+    /// Lowers `(receive ((increment n) …)…)` to a function of the state and a message that returns whether a clause
+    /// matched.
     private mutating func lowerReceive(_ clause: SyntaxNode, of name: String) -> Expression {
         let items = clause.elements ?? []
         guard items.count > 1 else {
@@ -166,7 +167,7 @@ extension Lowering {
 
     private static let stateName = "state"
 
-    /// A name that no program can write.
+    /// Returns an internal name that cannot appear in a program.
     static func hidden(_ name: String) -> String { " " + name }
 }
 

@@ -14,21 +14,23 @@ extension Lowering {
         }
         let function = FunctionText(name: name, parameters: parameters[...], body: items[2...], range: range)
         let lambda = self.lowerFunction(function)
-        // How many arguments were meant nobody knows.
+        // The intended argument count is unknown, so a placeholder is returned.
         guard !function.hasRest else { return Expression(.constant(.nil), range: range) }
         return Expression(.lambda(lambda), range: range)
     }
 
-    /// The parts of a function as written.
+    /// The unlowered parts of a function.
     struct FunctionText {
         let name: String
         let parameters: ArraySlice<SyntaxNode>
         let body: ArraySlice<SyntaxNode>
         let range: SourceRange
-        /// Off for functions whose parameters are given by what calls them.
+        /// Whether unused parameters produce warnings.
+        ///
+        /// It is false if the caller dictates the parameters.
         var warnsWhenUnused = true
 
-        /// Whether it is to take any number of arguments, as functions of other languages may.
+        /// Whether the function tries to declare variadic parameters, as other languages allow.
         var hasRest: Bool { self.parameters.contains(where: \.isRestMarker) }
     }
 
@@ -108,7 +110,7 @@ extension Lowering {
         return Expression(.define(name, value), range: range)
     }
 
-    /// The name that a definition gives, or nil after an error.
+    /// Returns the name that a definition introduces, or nil after reporting an error.
     mutating func definedName(_ node: SyntaxNode) -> String? {
         guard let name = node.symbol else {
             self.diagnostics.error(
@@ -120,7 +122,7 @@ extension Lowering {
             return nil
         }
         guard self.canBind(name, at: node.range) else { return nil }
-        // Programs without actors may call what they like `stop` or `self`.
+        // A program without actors may freely use names such as `stop` and `self`.
         if let builtin = Builtin(name: name), !builtin.isAddedAfterRelease,
             builtin.handler != .actors || !self.globals.actors.isEmpty
         {
@@ -151,12 +153,12 @@ extension Lowering {
 
     // MARK: let
 
-    /// Name and value of each binding, in both shapes; nil after an error.
+    /// Returns the name and value of each binding in either syntax, or nil after reporting an error.
     private mutating func bindingPairs(
         _ node: SyntaxNode,
         of form: SpecialForm
     ) -> [(name: SyntaxNode, value: SyntaxNode)]? {
-        // Only `for` takes alternating names and values in parentheses too.
+        // Only `for` also accepts alternating names and values in parentheses.
         if let items = node.elements, node.isPattern || form == .for,
             form == .letrec ? items.first?.elements == nil : self.areAlternating(items)
         {
@@ -279,7 +281,8 @@ extension Lowering {
             lowering.leaveScope(mark)
             for (index, level) in levels.enumerated().reversed() {
                 let isNested = index < levels.count - 1
-                // The body of a nested loop must be the next loop, so one round of an extra loop binds each part.
+                // The body of a nested loop must be the next loop, so each pattern variable is bound by a
+                // single-iteration loop.
                 if isNested {
                     for binding in level.pattern.bindings.reversed() {
                         let once = Expression(.list([binding.value]), range: binding.value.range)
