@@ -78,14 +78,16 @@ package enum ChannelSnapshot {
     ) throws(EngineError) -> (channel: Int, element: StreamElement) {
         var found: (Int, StreamElement)?
         try StateReader.read(chunk, of: "channels") { bytes in found = try self.read(bytes, channelCount) }
-        guard let found else { throw .corrupt("a chunk of a channel is empty") }
+        guard let found else { throw .corrupt("a channel state chunk is empty") }
         return found
     }
 
     private static func read(_ bytes: Bytes, _ channelCount: Int) throws -> (Int, StreamElement) {
         var reader = StateReader(bytes)
         guard try reader.number(UInt32.self) == self.magic, try reader.number(UInt32.self) == self.version else {
-            throw EngineError.corrupt("a blob of a checkpoint isn't of a channel, or of another version of Weir")
+            throw EngineError.corrupt(
+                "a checkpoint blob is not channel state, or was written by another version of Weir"
+            )
         }
         let channel = Int(try reader.number(UInt32.self))
         let kind = try reader.number(UInt8.self)

@@ -201,7 +201,7 @@ extension CompiledStream {
         tables: [LookupTable] = [],
         deadLetters: OutputBlock? = nil
     ) -> SinkStage {
-        guard let last = self.stages.last else { preconditionFailure("a stream without a window has a stage") }
+        guard let last = self.stages.last else { preconditionFailure("a stream without a window must have a stage") }
         let formatter = StreamFormatter(
             form: form,
             format: self.plan.definition.settings.sinkFormat,

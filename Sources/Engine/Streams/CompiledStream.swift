@@ -53,7 +53,7 @@ package final class CompiledStream: Sendable {
         kernelsEnabled: Bool = true,
         limits: MachineLimits
     ) throws(CompilationError) {
-        precondition((1...Self.keyGroupCount).contains(parallelism), "every subtask owns a key group")
+        precondition((1...Self.keyGroupCount).contains(parallelism), "every subtask must own a key group")
         var compiler = ProgramCompiler()
         self.plan = plan
         self.parallelism = parallelism

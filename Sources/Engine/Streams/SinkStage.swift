@@ -57,7 +57,7 @@ package struct SinkStage: ~Copyable {
                         try ValueCodec.decode(bytes, in: &self.machine.workspace.arena, text: .borrowed)
                     } ?? .nil
             } catch {
-                throw .corrupt("can't decode a record on its way to the sink: \(error)")
+                throw .corrupt("cannot decode a record for the sink: \(error)")
             }
             self.machine.host.time = records.time(index)
             if self.usesSource { self.machine.host.source = records.metadata(index).flatMap { MessageMetadata($0) } }

@@ -59,7 +59,9 @@ public struct ConnectorDeclaration: Sendable {
         }
         for option in self.options where option.isRequired && call.options[option.name] == nil {
             let help = "it must be \(option.rule.expectation)"
-            problems.append(SettingProblem(.missingOption, at: .call, "needs the option :\(option.name)", help: help))
+            problems.append(
+                SettingProblem(.missingOption, at: .call, "requires the option :\(option.name)", help: help)
+            )
         }
         return problems
     }
@@ -121,7 +123,7 @@ public struct ArgumentsDeclaration: Sendable {
     private func refusal(of texts: [String]?, of argument: SettingValue, _ call: KnownSettings) -> String? {
         // Unexpected arguments are reported by the check of the argument count.
         guard self.count.upperBound > 0 else { return nil }
-        guard let texts else { return "needs \(self.noun), and \(argument.found) isn't a string" }
+        guard let texts else { return "needs \(self.noun), but \(argument.found) is not a string" }
         if texts.contains("") { return "needs \(self.noun), not an empty string" }
         for text in texts {
             if let predicate = self.check?(text, call) { return predicate }
@@ -130,10 +132,10 @@ public struct ArgumentsDeclaration: Sendable {
     }
 
     private func countPredicate(_ found: Int) -> String {
-        if self.count.upperBound == 0 { return "takes options only, no arguments" }
-        if found < self.count.lowerBound { return "needs \(self.noun), and got none" }
+        if self.count.upperBound == 0 { return "takes only options, not arguments" }
+        if found < self.count.lowerBound { return "needs \(self.noun), but got none" }
         return "takes \(self.count.upperBound == 1 ? "one argument" : "at most \(self.count.upperBound) arguments"), "
-            + "\(self.noun), and got \(found)"
+            + "\(self.noun), but got \(found)"
     }
 }
 
@@ -158,7 +160,11 @@ public struct OptionDeclaration: Sendable {
     /// A nil `value` means that it is not known yet.
     fileprivate func problem(with value: SettingValue?) -> SettingProblem? {
         if case .refused(let predicate) = self.rule {
-            return SettingProblem(.unknownOption, at: .optionName(self.name), "can't have :\(self.name): \(predicate)")
+            return SettingProblem(
+                .unknownOption,
+                at: .optionName(self.name),
+                "does not accept :\(self.name): \(predicate)"
+            )
         }
         guard let value, value != .nil, let refusal = self.rule.refusal(of: value) else { return nil }
         let kind = refusal.isOfType ? SettingProblem.Kind.optionType : .optionValue

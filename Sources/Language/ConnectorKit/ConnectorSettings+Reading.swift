@@ -29,7 +29,7 @@ extension ConnectorSettings {
 
     /// Returns a user error about this call.
     public func error(_ problem: String, file: String = #fileID, line: Int = #line) -> ConnectorError {
-        ConnectorError(.user, retry: .never, "can't use (\(self.name) …): \(problem)", file: file, line: line)
+        ConnectorError(.user, retry: .never, "cannot use (\(self.name) …): \(problem)", file: file, line: line)
     }
 }
 

@@ -19,7 +19,7 @@ extension OptionDeclaration {
 
     static let csvStreamed = [
         OptionDeclaration("escape-formulas", .boolean),
-        OptionDeclaration("header", .refused("streams write no first line of names; leave it out")),
+        OptionDeclaration("header", .refused("streams do not write a header line; remove the option")),
         OptionDeclaration("separator", .separator),
     ]
 
@@ -39,7 +39,7 @@ extension OptionDeclaration {
 
     static let csvWritten = [
         OptionDeclaration("escape-formulas", .boolean),
-        OptionDeclaration("header", .either([.boolean, .texts("the name of a column")])),
+        OptionDeclaration("header", .either([.boolean, .texts("a column name")])),
         OptionDeclaration("separator", .separator),
     ]
 

@@ -23,30 +23,30 @@ public enum LocalPath {
     public static func problem(with text: String, home: String?) -> String? {
         if text.utf8.contains(0) {
             let shown = text.split(separator: "\0", omittingEmptySubsequences: false).joined(separator: #"\0"#)
-            return "can't use '\(shown)' as a path: no name has a zero character; leave that out"
+            return "cannot use '\(shown)' as a path: file names cannot contain a NUL character; remove it"
         }
         if text.hasPrefix("~") {
             let user = text.dropFirst().prefix { $0 != "/" }
             guard user.isEmpty else {
                 // Without a slash this is an ordinary file name, such as that of a backup.
                 guard text.contains("/") else { return nil }
-                return "can't tell where '\(text)' is: write the path of \(user)'s home directory, or './\(text)' for "
-                    + "a directory that is called so"
+                return "cannot resolve '\(text)': use the full path of \(user)'s home directory, or './\(text)' for a "
+                    + "directory with that literal name"
             }
-            return home == nil ? "can't tell where '\(text)' is: HOME isn't set; write the whole path" : nil
+            return home == nil ? "cannot resolve '\(text)': HOME is not set; use the full path" : nil
         }
         if text.hasPrefix("${") || text.hasPrefix("$") && text.utf8.dropFirst().first.map(self.isLetter) == true {
             return
-                "can't tell where '\(text)' is: a variable that a shell replaces; write the path, or './\(text)' for one "
-                + "that is called so, or have the shell give it with -D"
+                "cannot resolve '\(text)': shell variables are not expanded; use the full path, pass the value from "
+                + "the shell with -D, or use './\(text)' for a path with that literal name"
         }
         if let windows = self.windowsProblem(text) { return windows }
         guard let scheme = self.scheme(of: text) else { return nil }
         guard scheme == "file" else {
-            return "takes paths of this machine, and '\(text)' lies elsewhere; \(self.advice(for: scheme, text))"
+            return "accepts only local paths, but '\(text)' is remote; \(self.advice(for: scheme, text))"
         }
         guard self.path(ofFileAddress: text) == nil else { return nil }
-        return "can't tell where '\(text)' is: an address of a file has three slashes; write 'file:///…', or the path"
+        return "cannot resolve '\(text)': a file URL needs three slashes; use 'file:///…' or a plain path"
     }
 
     /// Returns the URL scheme in lower case, or nil if there is none.
@@ -70,17 +70,17 @@ public enum LocalPath {
     private static func advice(for scheme: String, _ text: String) -> String {
         switch scheme {
         case "s3", "s3a", "s3n":
-            "copy it with 'aws s3 cp --recursive', or mount the bucket ('rclone mount') and write the path of the mount"
+            "copy it with 'aws s3 cp --recursive', or mount the bucket ('rclone mount') and use the mounted path"
         case "gs", "gcs":
-            "copy it with 'gcloud storage cp --recursive', or mount the bucket ('gcsfuse') and write the path of the mount"
+            "copy it with 'gcloud storage cp --recursive', or mount the bucket ('gcsfuse') and use the mounted path"
         case "hdfs", "viewfs", "webhdfs":
-            "copy it with 'hdfs dfs -get' or 'hdfs dfs -put', or mount it ('hadoop-fuse-dfs') and write the path of the mount"
+            "copy it with 'hdfs dfs -get' or 'hdfs dfs -put', or mount it ('hadoop-fuse-dfs') and use the mounted path"
         case "abfs", "abfss", "wasb", "wasbs", "az", "azure", "adl":
-            "copy it with 'azcopy copy', or mount it ('blobfuse2') and write the path of the mount"
+            "copy it with 'azcopy copy', or mount it ('blobfuse2') and use the mounted path"
         case "http", "https", "ftp":
-            "fetch it first ('curl -O'), or pipe it into a job that reads (stdin)"
+            "download it first ('curl -O'), or pipe it into a job that reads (stdin)"
         default:
-            "copy it here, or mount it, and write that path"
+            "copy it to this machine or mount it, and use the local path"
         }
     }
 
@@ -88,7 +88,7 @@ public enum LocalPath {
     private static func windowsProblem(_ text: String) -> String? {
         let bytes = Array(text.utf8.prefix(3))
         if bytes.starts(with: #"\\"#.utf8) {
-            return "can't read or write '\(text)', a share of Windows; mount it and write the path of the mount"
+            return "cannot access the Windows share '\(text)'; mount it and use the mounted path"
         }
         guard bytes.count == 3, self.isLetter(bytes[0]), bytes[1] == UInt8(ascii: ":"),
             bytes[2] == UInt8(ascii: "\\") || bytes[2] == UInt8(ascii: "/"),
@@ -97,7 +97,7 @@ public enum LocalPath {
         else { return nil }
         let rest = String(text.dropFirst(2).map { $0 == "\\" ? "/" : $0 })
         let drive = text.prefix(1).lowercased()
-        return "can't read or write '\(text)', a path of Windows; below WSL it is '/mnt/\(drive)\(rest)'"
+        return "cannot access the Windows path '\(text)'; under WSL, use '/mnt/\(drive)\(rest)'"
     }
 
     /// Returns the path in `file:///path`, `file://localhost/path` or `file:/path`, or nil for any other text.

@@ -37,11 +37,11 @@ public indirect enum SettingRule: Sendable {
         case .integer(let range, let noun): noun ?? "an integer from \(range.lowerBound) to \(range.upperBound)"
         case .word(let words): "one of \(words.map { "'\($0)" }.joined(separator: ", "))"
         case .text(let noun), .meaningful(let noun, _): noun
-        case .texts(let noun): "\(noun), or a list of such"
+        case .texts(let noun): "\(noun), or a list of them"
         case .format(let names):
             "one of \(names.map { "'\($0)" }.joined(separator: ", "))"
                 + (names.contains("csv") ? " or (csv :header true)" : "")
-        case .separator: "a string of one ASCII character that is neither a quote nor a line's end"
+        case .separator: "a string of one ASCII character other than a quote or a line break"
         case .map(let example, _): "a map, such as \(example)"
         case .either(let rules): rules.map(\.expectation).joined(separator: ", or ")
         case .refused(let reason): reason
@@ -62,7 +62,7 @@ public indirect enum SettingRule: Sendable {
         }
         if case .map(let entries) = value, case .map(_, let check) = self {
             let problem = entries.sorted { $0.key < $1.key }.lazy.compactMap { check($0.key, $0.value) }.first
-            return problem.map { Refusal(predicate: "can't be used: \($0)", isOfType: false) }
+            return problem.map { Refusal(predicate: "is invalid: \($0)", isOfType: false) }
         }
         if case .string(let text) = value, !text.isEmpty, case .meaningful(_, let check) = self {
             return check(text).map { Refusal(predicate: $0, isOfType: false) }

@@ -46,7 +46,7 @@ public final class SourceBlock {
     package static let oversizedExcerptBytes = 1_024
 
     public init(capacity: Int) {
-        precondition(capacity > 0, "a block needs room")
+        precondition(capacity > 0, "the capacity of a block must be positive")
         unsafe self.base = .allocate(byteCount: capacity + Self.padding, alignment: 64)
         self.capacity = capacity
         self.capacityInitial = capacity

@@ -175,7 +175,7 @@ public final class OutputBlock {
     ///
     /// Only message sinks use them.
     package func appendHeaders(_ headers: UnsafeRawBufferPointer) {
-        precondition(!self.storage.entries.isEmpty, "headers belong to a record")
+        precondition(!self.storage.entries.isEmpty, "headers require a preceding record")
         unsafe self.storage.bytes.append(contentsOf: headers)
     }
 

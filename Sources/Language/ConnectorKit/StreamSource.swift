@@ -222,7 +222,7 @@ public final class MessageBlock {
     public private(set) var count = 0
 
     public init(capacity: Int) {
-        precondition(capacity > 0, "a block needs room")
+        precondition(capacity > 0, "the capacity of a block must be positive")
         self.capacity = capacity
         unsafe self.messages = .allocate(capacity: capacity)
     }
@@ -234,7 +234,7 @@ public final class MessageBlock {
     public var isFull: Bool { self.count == self.capacity }
 
     public subscript(index: Int) -> StreamMessage {
-        precondition(index >= 0 && index < self.count, "a block has this message")
+        precondition(index >= 0 && index < self.count, "message index out of range")
         return unsafe self.messages[index]
     }
 
@@ -242,7 +242,7 @@ public final class MessageBlock {
     ///
     /// The block must not be full.
     public func append(_ message: StreamMessage) {
-        precondition(self.count < self.capacity, "a block has room")
+        precondition(self.count < self.capacity, "cannot append to a full block")
         unsafe (self.messages + self.count).initialize(to: message)
         self.count += 1
     }

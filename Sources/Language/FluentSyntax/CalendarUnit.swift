@@ -7,5 +7,5 @@ package enum CalendarUnit: String, CaseIterable, Sendable {
         self.init(rawValue: name.hasSuffix("s") ? String(name.dropLast()) : name)
     }
 
-    package static let advice = "write one of " + Self.allCases.map { "'" + $0.rawValue }.joined(separator: " ")
+    package static let advice = "use one of " + Self.allCases.map { "'" + $0.rawValue }.joined(separator: " ")
 }

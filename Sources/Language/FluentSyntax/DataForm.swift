@@ -61,7 +61,7 @@ package enum DataForm: String, CaseIterable, Sendable {
             return self.refusing("\(self.rawValue) needs a name, found \(name.foundText)")
         }
         guard (1...Self.nameBytesLimit).contains(text.utf8.count) else {
-            return self.refusing("a name of \(self.rawValue) has from 1 to \(Self.nameBytesLimit) bytes")
+            return self.refusing("the name of a \(self.rawValue) must be 1 to \(Self.nameBytesLimit) bytes long")
         }
         return nil
     }
@@ -78,14 +78,18 @@ package enum DataForm: String, CaseIterable, Sendable {
             } else {
                 self.refusing(
                     "the option :replication needs a number from 1 to \(Self.replicationLimit)",
-                    help: "leave it out to store every key on all nodes"
+                    help: "omit it to store every key on all nodes"
                 )
             }
         case "ordering": value.optionText == "fifo" ? nil : self.refusing("the option :ordering needs 'fifo")
         case "durability":
             value.optionText == "persistent" ? nil : self.refusing("the option :durability needs 'persistent")
         case "attempts":
-            if case .integer(1...1_000) = value { nil } else { self.refusing("the option :attempts needs 1 to 1000") }
+            if case .integer(1...1_000) = value {
+                nil
+            } else {
+                self.refusing("the option :attempts needs a number from 1 to 1000")
+            }
         case "failures":
             if case .boolean = value { nil } else { self.refusing("the option :failures needs true or false") }
         default:
@@ -95,8 +99,9 @@ package enum DataForm: String, CaseIterable, Sendable {
 
     /// The error for a strongly consistent map that has the option `:replication`.
     package static let replicatedStrongMap = Problem(
-        message: "the option :replication is for eventually consistent maps",
-        help: "add :consistency 'eventual, or leave it out: every voting node stores a strong map"
+        message: "the option :replication applies only to eventually consistent maps",
+        help: "add :consistency 'eventual, or remove :replication: a strongly consistent map is stored on every voting "
+            + "node"
     )
 
     private func refusing(_ message: String, help: String? = nil) -> Problem {

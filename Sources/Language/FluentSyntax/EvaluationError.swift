@@ -55,20 +55,22 @@ extension EvaluationError.Code {
     private static func advice(expected: String, found: String) -> String {
         switch (expected, found) {
         case (TypeName.namedFields, TypeName.list):
-            ", whose elements have no names: read CSV with (csv :header true), or ask by place with (get row 0); "
-                + "where lists are meant to have none, give a default: (get row :name nil)"
+            ", whose elements have no names: read CSV with (csv :header true), or access by index with (get row 0); if "
+                + "lists are expected here, give a default: (get row :name nil)"
         case (TypeName.distributedMap, TypeName.map):
-            ": (assoc m key value) answers a map with one more entry, and (distributed-map \"name\") is one for all"
+            ": use (assoc m key value) to get a copy of the map with an added entry, or (distributed-map \"name\") for "
+                + "a shared map"
         case (TypeName.distributedCounter, TypeName.distributedMap):
-            ": increment! needs a map with :consistency 'eventual, get reads its keys, and update! changes a strong map"
-        case (_, TypeName.distributedCounter): ": increment!, decrement! and get-value work on one"
-        case (_, TypeName.distributedSet): ": add!, remove!, contains? and members work on one"
+            ": increment! requires a map with :consistency 'eventual; use get to read a map's keys, and update! to "
+                + "change a strongly consistent map"
+        case (_, TypeName.distributedCounter): ": use increment!, decrement! or get-value on a counter"
+        case (_, TypeName.distributedSet): ": use add!, remove!, contains? or members on a set"
         case (_, TypeName.distributedMap):
-            ": get, contains? and keys read one, put!, cas!, update! and remove! change it"
-        case (_, TypeName.distributedQueue): ": enqueue!, dequeue!, lease! and done! work on one"
-        case (_, TypeName.distributedLock): ": write (with-lock lock body…)"
+            ": use get, contains? or keys to read the map, and put!, cas!, update! or remove! to change it"
+        case (_, TypeName.distributedQueue): ": use enqueue!, dequeue!, lease! or done! on a queue"
+        case (_, TypeName.distributedLock): ": use (with-lock lock body…)"
         case (TypeName.fieldName, TypeName.symbol):
-            ", which never equals one: write :user or \"user\" and not 'user"
+            ", which never matches a field name: use :user or \"user\" instead of 'user"
         default: ""
         }
     }
@@ -131,7 +133,8 @@ extension EvaluationError.Code {
         case .divisionByZero(let operation):
             "\(operation) by zero; test the divisor first"
         case .indexOutOfRange("substring", let index, let count):
-            "substring: position \(index) is before its start or behind the end of the text, which has \(count) characters"
+            "substring: position \(index) is before the start position or past the end of the string, which has "
+                + "\(count) characters"
         case .indexOutOfRange(let operation, let index, let count):
             "\(operation): index \(index) is outside 0..<\(count); give a default as the last argument"
         case .invalidArgument(let operation, let reason):
@@ -139,23 +142,24 @@ extension EvaluationError.Code {
         case .argumentCount(let function, let expected, let found):
             "\(function.isEmpty ? "the function" : function) takes \(expected) argument\(expected == 1 ? "" : "s"), got \(found)"
         case .noMatch:
-            "no clause of this match fits the value; add a clause with _"
+            "no clause of this match matches the value; add a clause with _"
         case .thrown(let value):
             "uncaught throw: \(value)"
         case .undefined(let name):
-            "\(name) is used before its define has run; move its define above the form, or the job, that uses it"
+            "\(name) is used before its define has run; move its define above the form or job that uses it"
         case .stepLimit(let limit):
-            "\(what) took more than \(limit) step\(limit == 1 ? "" : "s"); is there an endless loop or recursion? (--step-limit raises the limit)"
+            "\(what) took more than \(limit) step\(limit == 1 ? "" : "s"); is there an infinite loop or recursion? "
+                + "(--step-limit raises the limit)"
         case .memoryLimit(let bytes):
             "\(what) needed more than \(bytes) byte\(bytes == 1 ? "" : "s"); build smaller values (--record-memory raises the limit)"
         case .callDepthLimit(let limit):
-            "calls are nested deeper than \(limit); is there an endless recursion?"
+            "calls are nested more than \(limit) deep; is there an infinite recursion?"
         case .regexLimit:
             "this regular expression backtracks too much on this input; make its repetitions unambiguous"
         case .unsetParameter(let name):
-            "the parameter \(name) isn't set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
+            "the parameter \(name) is not set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
         case .cancelled:
-            "\(what) wasn't finished: the job was cancelled"
+            "\(what) was not finished because the job was cancelled"
         case .host(let message), .lookupFailed(let message), .unavailable(let message):
             message
         case .call(let failure):
@@ -189,7 +193,7 @@ package enum TypeName {
     package static let distributedSet = "a distributed set"
 
     /// The expected type when a field is accessed by name.
-    package static let namedFields = "a map to find a name in"
+    package static let namedFields = "a map with named fields"
     /// The expected type of the key when a field is accessed by name.
-    package static let fieldName = "the name of a field"
+    package static let fieldName = "a field name"
 }

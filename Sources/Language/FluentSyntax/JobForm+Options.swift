@@ -34,14 +34,14 @@ extension JobForm.Kind {
     /// Returns advice for an unknown option that belongs to another form or should be written as a clause.
     func advice(onUnknown option: String) -> String? {
         switch (self, option) {
-        case (_, "sorted"), (_, "overwrite"): "give it to the sink: (distributed-path \"…\" :\(option) true)"
-        case (.streamProcessor, "input"): "a processor reads its :source"
-        case (.streamProcessor, "output"): "a processor writes to its :sink"
-        case (.streamProcessor, "map"): "write (map F) behind the options"
+        case (_, "sorted"), (_, "overwrite"): "set it on the sink: (distributed-path \"…\" :\(option) true)"
+        case (.streamProcessor, "input"): "use :source for the input of a processor"
+        case (.streamProcessor, "output"): "use :sink for the output of a processor"
+        case (.streamProcessor, "map"): "write (map F) after the options"
         case (.streamProcessor, "window"), (.streamProcessor, "reduce"):
-            "write (window WINDOW (group-by :field (aggregate :name (count)))) behind the options"
-        case (.streamingJob, "source"), (.mapReduce, "source"): "a job reads its :input"
-        case (.streamingJob, "sink"), (.mapReduce, "sink"): "a job writes to its :output"
+            "write (window WINDOW (group-by :field (aggregate :name (count)))) after the options"
+        case (.streamingJob, "source"), (.mapReduce, "source"): "use :input for the source of a job"
+        case (.streamingJob, "sink"), (.mapReduce, "sink"): "use :output for the sink of a job"
         default: nil
         }
     }

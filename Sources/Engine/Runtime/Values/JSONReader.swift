@@ -14,7 +14,8 @@ package enum JSONError: Error, Hashable, Sendable, CustomStringConvertible {
         case .continues(let offset): "byte \(offset) of the JSON text: expected the end of the text"
         case .tooDeep(let offset):
             "byte \(offset) of the JSON text: nested deeper than \(JSONReader.depthLimit) levels"
-        case .outOfMemory: "the JSON text needs more memory than a record may take (--record-memory raises the limit)"
+        case .outOfMemory:
+            "the JSON text exceeds the memory limit for one record (raise the limit with --record-memory)"
         }
     }
 }
@@ -195,7 +196,7 @@ package struct JSONReader {
                 return Value(.string, text: self.text.slice(start, self.offset))
             }
             if byte == UInt8(ascii: "\\") { return try self.readEscapedString(from: start, in: &arena) }
-            if byte < 0x20 { throw self.unexpected("an escape: control characters aren't allowed in strings") }
+            if byte < 0x20 { throw self.unexpected("an escape: control characters are not allowed in strings") }
             self.offset &+= 1
         }
         throw self.unexpected("a closing quote")
@@ -206,7 +207,7 @@ package struct JSONReader {
         buffer.append(self.text.slice(start, self.offset))
         while self.offset < self.text.count {
             let byte = self.text[self.offset]
-            if byte < 0x20 { throw self.unexpected("an escape: control characters aren't allowed in strings") }
+            if byte < 0x20 { throw self.unexpected("an escape: control characters are not allowed in strings") }
             self.offset &+= 1
             if byte == UInt8(ascii: "\"") {
                 guard let value = arena.makeText(.string, copying: buffer.bytes) else { throw .outOfMemory }

@@ -17,7 +17,8 @@ extension ValueCodec {
         do throws(ValueDecodingError) { return try ValueCodec.decode(bytes, in: &arena) } catch {
             guard error == .outOfMemory else {
                 throw .host(
-                    message: "can't read exact data: their bytes aren't a value; remove them, or write them again"
+                    message: "cannot read from the store: the stored bytes are not a valid value; delete or overwrite "
+                        + "the entry"
                 )
             }
             throw .memoryLimit(bytes: Int64(arena.limitBytes))

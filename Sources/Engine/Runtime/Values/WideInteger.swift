@@ -116,7 +116,7 @@ extension WideInteger {
 
     /// Returns the quotient, truncated towards zero, and the remainder, which has the sign of this number.
     func quotientAndRemainder(dividingBy divisor: WideInteger) -> (quotient: WideInteger, remainder: WideInteger) {
-        precondition(!divisor.isZero, "whoever divides has looked at the divisor")
+        precondition(!divisor.isZero, "the caller must check for a zero divisor")
         guard !Self.isLess(self.limbs, divisor.limbs) else { return (WideInteger(0), self) }
         let (quotient, remainder) = Self.divided(self.limbs, by: divisor.limbs)
         return (

@@ -78,23 +78,25 @@ enum RecordTimeError: Error, CustomStringConvertible {
     private static let parsingExample = ":time (lambda (event) (parse-time (get event :at)))"
 
     private static func advice(_ unit: TimeUnit) -> String {
-        "; write :time (lambda (event) \(unit.milliseconds(of: "(get event :at)")))"
+        "; use :time (lambda (event) \(unit.milliseconds(of: "(get event :at)")))"
     }
 
     var description: String {
         switch self {
-        case .missing: "the source gives the record no time: say with :time where it is"
+        case .missing: "the source provides no timestamp for the record: set :time to specify its event time"
         case .wrongType(let found):
-            ":time gives \(found), and must give milliseconds since 1970 as an integer"
-                + (found == TypeName.string ? "; parse-time makes them of a text: \(Self.parsingExample)" : "")
+            ":time returned \(found), but must return an integer number of milliseconds since 1970"
+                + (found == TypeName.string ? "; use parse-time to convert a string: \(Self.parsingExample)" : "")
         case .fraction(let time):
-            "the time \(time) isn't one: milliseconds since 1970 are expected"
+            "invalid event time \(time): expected milliseconds since 1970"
                 + (Int64(exactly: time.rounded(.down)).flatMap { TimeUnit(seemingOf: $0) } == .seconds
-                    ? ", and these seem to be seconds; write :time (lambda (event) (round (* 1000 (get event :at))))"
+                    ? ", but the value appears to be in seconds; use :time (lambda (event) (round (* 1000 (get event "
+                        + ":at))))"
                     : "")
         case .outOfRange(let time):
-            "the time \(time) isn't one: milliseconds since 1970 are expected"
-                + (TimeUnit(seemingOf: time).map { ", and these seem to be \($0.name)\(Self.advice($0))" } ?? "")
+            "invalid event time \(time): expected milliseconds since 1970"
+                + (TimeUnit(seemingOf: time).map { ", but the value appears to be in \($0.name)\(Self.advice($0))" }
+                    ?? "")
         }
     }
 }

@@ -43,7 +43,7 @@ struct StreamMapHost: ~Copyable, RecordHost {
                 try self.pairs.append(key: key, value: value)
             } else {
                 guard value.has(.list), value.count == self.columns.count + 1 else {
-                    preconditionFailure("the planner emits a list of all columns")
+                    preconditionFailure("the planner must emit a list of all columns")
                 }
                 for index in self.columns.indices {
                     try self.columns[index].pairs.append(key: .nil, value: value.elements[index + 1])

@@ -30,9 +30,11 @@ struct NamedTimerChanges: ~Copyable {
         }
         if name.has(.nil) { reason = "the name of a timer cannot be nil" }
         if self.names.count - start > ProcessLimits.timerNameBytes {
-            reason = "the name of a timer has at most \(ProcessLimits.timerNameBytes) bytes"
+            reason = "the name of a timer must not exceed \(ProcessLimits.timerNameBytes) bytes"
         }
-        if self.count >= ProcessLimits.timers { reason = "one call changes at most \(ProcessLimits.timers) timers" }
+        if self.count >= ProcessLimits.timers {
+            reason = "one call cannot change more than \(ProcessLimits.timers) timers"
+        }
         if let reason {
             self.names.truncate(to: start)
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
@@ -205,7 +207,8 @@ struct NamedTimers: ~Copyable {
             return
         }
         let reason =
-            "a key can't have more than \(ProcessLimits.namedTimers) named timers, or \(ProcessLimits.timers) timers in all"
+            "a key cannot have more than \(ProcessLimits.namedTimers) named timers, or \(ProcessLimits.timers) timers "
+            + "in total"
         throw EvaluationError(.invalidArgument(operation: Builtin.setTimer.name, reason: reason), at: changes.range)
     }
 

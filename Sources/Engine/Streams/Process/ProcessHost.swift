@@ -153,7 +153,7 @@ struct ProcessHost: ~Copyable, MachineHost {
         } catch {
             let code: EvaluationError.Code =
                 error == .outOfMemory
-                ? .memoryLimit(bytes: Int64(limit)) : .host(message: "can't decode what is kept of a key: \(error)")
+                ? .memoryLimit(bytes: Int64(limit)) : .host(message: "cannot decode the stored data of a key: \(error)")
             throw EvaluationError(code, at: range)
         }
     }
@@ -174,8 +174,8 @@ struct ProcessHost: ~Copyable, MachineHost {
             )
         }
         guard self.written.count <= ProcessLimits.stateBytes else {
-            let reason = "the state of one key would take \(self.written.count) bytes, and may take "
-            let limit = "\(ProcessLimits.stateBytes): keep less of a key, or split the key"
+            let reason = "the state of one key would take \(self.written.count) bytes, but the limit is "
+            let limit = "\(ProcessLimits.stateBytes): store less per key, or split the key"
             throw EvaluationError(.invalidArgument(operation: "set-state", reason: reason + limit), at: range)
         }
     }
@@ -189,22 +189,23 @@ struct ProcessHost: ~Copyable, MachineHost {
             )
         }
         guard self.hasTimers else {
-            let reason = "this process has no on-timer that it could call"
+            let reason = "this process has no on-timer function"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
         guard (-SliceGrid.timeLimit...SliceGrid.timeLimit).contains(value.integer) else {
-            let reason = "\(value.integer) isn't a time: milliseconds since 1970 are expected"
+            let reason = "invalid time \(value.integer): expected milliseconds since 1970"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
         // Otherwise the timer could trigger itself forever.
         guard !self.isTimer || value.integer > self.time else {
-            let reason = "on-timer can only set timers behind its own time, \(self.time)"
+            let reason = "on-timer can only set timers later than its own time, \(self.time)"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
         if let name { return try self.namedChanges.append(name, time: value.integer, by: .setTimer, at: range) }
         guard self.timers.count < self.timersLeft else {
             let reason =
-                "a key can't have more than \(ProcessLimits.timers) timers at once; to move a timer, give it a name: (set-timer time :name)"
+                "a key cannot have more than \(ProcessLimits.timers) pending timers; to move a timer, give it a name: "
+                + "(set-timer time :name)"
             throw EvaluationError(.invalidArgument(operation: "set-timer", reason: reason), at: range)
         }
         self.timers.append(value.integer)

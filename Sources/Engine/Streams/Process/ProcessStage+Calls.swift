@@ -65,7 +65,7 @@ extension ProcessStage where Store: ~Copyable {
         do {
             return try ValueCodec.decode(bytes, in: &arena, text: .borrowed)
         } catch {
-            throw EvaluationError(.host(message: "can't decode a record: \(error)"), at: SourceRange(start: 0, end: 0))
+            throw EvaluationError(.host(message: "cannot decode a record: \(error)"), at: SourceRange(start: 0, end: 0))
         }
     }
 
@@ -75,7 +75,7 @@ extension ProcessStage where Store: ~Copyable {
         do {
             return try self.named.load(self.store.state(of: key))
         } catch {
-            throw .corrupt("can't decode the named timers of a key: \(error)")
+            throw .corrupt("cannot decode the named timers of a key: \(error)")
         }
     }
 

@@ -143,7 +143,7 @@ extension ProcessStage where Store: ~Copyable {
             try self.keep(entry, of: key, state: state?.value, operation)
             return true
         } catch let error as ValueDecodingError {
-            throw .corrupt("can't decode what a join keeps: \(error)")
+            throw .corrupt("cannot decode the state of a join: \(error)")
         } catch let error as EngineError {
             throw error
         } catch {
@@ -212,8 +212,8 @@ extension ProcessStage where Store: ~Copyable {
         _ operation: JoinOperation
     ) throws(EngineError) {
         let reason =
-            "the records of one key that may still be joined would take \(self.joining.neededBytes) bytes, and may take "
-            + "\(ProcessLimits.stateBytes): make the interval shorter, drop fields before the join, or split the key"
+            "the records buffered for one key would take \(self.joining.neededBytes) bytes, but the limit is "
+            + "\(ProcessLimits.stateBytes): shorten the interval, drop fields before the join, or split the key"
         let code = EvaluationError.Code.invalidArgument(operation: "join", reason: reason)
         let error = EvaluationError(code, at: operation.range)
         let mark = (emitted: self.emitted.count, alerts: self.alerts.count)
@@ -255,7 +255,7 @@ extension ProcessStage where Store: ~Copyable {
     ) throws(EngineError) {
         let entry: JoinEntry
         do { entry = try JoinEntry(record, at: time) } catch {
-            throw .corrupt("can't decode a record of a join: \(error)")
+            throw .corrupt("cannot decode a join record: \(error)")
         }
         try self.makePair(
             entry.isRight ? nil : entry,
@@ -300,7 +300,7 @@ extension ProcessStage where Store: ~Copyable {
             let code: EvaluationError.Code =
                 error == .outOfMemory
                 ? .memoryLimit(bytes: Int64(self.machine.workspace.arena.limitBytes))
-                : .host(message: "can't decode a record: \(error)")
+                : .host(message: "cannot decode a record: \(error)")
             throw EvaluationError(code, at: SourceRange(start: 0, end: 0))
         }
     }

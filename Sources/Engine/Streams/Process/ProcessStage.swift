@@ -179,7 +179,7 @@ package struct ProcessStage<Store: KeyedStateStore & ~Copyable>: ~Copyable {
                 let timed = try TimedRow(payload)
                 (time, record, trailer) = (timed.time, try timed.onlyValue, timed.record)
             } catch {
-                throw .corrupt("can't decode a record of a keyed stage: \(error)")
+                throw .corrupt("cannot decode a record of a keyed stage: \(error)")
             }
             let longKey = unsafe row.keyBytes > 0 ? row.key : nil
             let key = unsafe StateKey(KeyWords(a: row.a, b: row.b), longKey: longKey)

@@ -116,7 +116,7 @@ extension ClockWindow {
     /// Throws if its time zone is unknown.
     func grid(_ zones: TimeZones, at range: SourceRange) throws(CompilationError) -> SliceGrid {
         guard let rules = zones.rules(named: self.zone) else {
-            let message = "there is no time zone \"\(self.zone)\" here"
+            let message = "unknown time zone \"\(self.zone)\""
             throw CompilationError("unknown-zone", message, help: TimeZones.advice, at: range)
         }
         let size =

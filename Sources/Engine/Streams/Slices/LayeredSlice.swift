@@ -229,7 +229,7 @@ struct LayeredSlice: BeginsAtTime {
         let lent = oldest.writing == nil && oldest.isComplete ? oldest.box : nil
         let box = lent ?? make()
         for other in lent == nil ? self.layers[...] : self.layers.dropFirst() {
-            guard let table = other.box else { preconditionFailure("a slice on disk isn't put together in memory") }
+            guard let table = other.box else { preconditionFailure("a spilled slice cannot be merged in memory") }
             box.table.merge(table.table)
         }
         self.layers = [Layer(box)]

@@ -23,7 +23,7 @@ struct OccurrenceTable: ~Copyable {
     /// Allocates empty entries, using huge pages for a large table because access is random.
     private static func allocate(_ count: Int) -> UnsafeMutablePointer<UInt64> {
         guard let memory = unsafe weir_table_allocate(count * Self.entryWords * 8) else {
-            fatalError("can't allocate a table of \(count) values: the system is out of memory")
+            fatalError("cannot allocate a table of \(count) values: the system is out of memory")
         }
         return unsafe memory.assumingMemoryBound(to: UInt64.self)
     }

@@ -29,8 +29,11 @@ package struct SliceGrid: Hashable, Sendable {
     ///
     /// - Precondition: `size` and `slide` are in 1…``timeLimit``, and `offset` is in `0..<slide`.
     package init(size: Int64, slide: Int64, offset: Int64 = 0) {
-        precondition((1...Self.timeLimit).contains(size) && (1...Self.timeLimit).contains(slide), "windows have a size")
-        precondition(offset >= 0 && offset < slide, "an offset is less than a slide")
+        precondition(
+            (1...Self.timeLimit).contains(size) && (1...Self.timeLimit).contains(slide),
+            "invalid window size or slide"
+        )
+        precondition(offset >= 0 && offset < slide, "the offset must be less than the slide")
         self.size = size
         self.slide = slide
         self.offset = offset

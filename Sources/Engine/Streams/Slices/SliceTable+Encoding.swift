@@ -326,7 +326,7 @@ struct StateReader {
         } catch let error as EngineError {
             throw error
         } catch {
-            throw .corrupt("can't read the state of \(stored) from a checkpoint: \(error)")
+            throw .corrupt("cannot read the state of \(stored) from a checkpoint: \(error)")
         }
     }
 

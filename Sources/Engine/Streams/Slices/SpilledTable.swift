@@ -99,7 +99,7 @@ struct SpilledTable: Sendable {
 
     private static func failure(_ error: any Error) -> EngineError {
         if let error = error as? SpillError { return .spill(error) }
-        return .corrupt("can't decode the states of a window that was spilled: \(error)")
+        return .corrupt("cannot decode the states of a spilled window: \(error)")
     }
 }
 

@@ -172,7 +172,7 @@ enum ColdKey {
 
     /// Decodes a key, which points into `bytes`.
     static func key(_ bytes: Bytes) throws(SpillError) -> StateKey {
-        guard bytes.count > 0, bytes[0] <= 1 else { throw .unreadableState("a key has an impossible mark") }
+        guard bytes.count > 0, bytes[0] <= 1 else { throw .unreadableState("a key has an invalid tag") }
         let start = unsafe UnsafeRawPointer(bytes.start + 1)
         let words = unsafe KeyWords(start, count: bytes.count - 1, isText: bytes[0] == 1)
         return unsafe StateKey(words, longKey: words.isLong ? start : nil)
@@ -239,7 +239,7 @@ extension SpillError {
     static func unreadableState(_ what: String) -> SpillError {
         SpillError(
             .corrupt,
-            "can't read the state of keys back from disk: \(what); check the disk, and run the job again"
+            "cannot read keyed state back from disk: \(what); check the disk and run the job again"
         )
     }
 }

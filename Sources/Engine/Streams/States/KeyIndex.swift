@@ -84,7 +84,7 @@ struct KeyIndex: ~Copyable {
     mutating func remove(_ number: Int, hash: UInt64) {
         var hole = self.home(hash)
         while unsafe self.slots[hole].number != UInt64(number + 1) {
-            precondition(unsafe self.slots[hole].number != 0, "only what was inserted is removed")
+            precondition(unsafe self.slots[hole].number != 0, "the entry to remove must be in the index")
             hole = self.next(hole)
         }
         var position = self.next(hole)

@@ -87,7 +87,9 @@ extension NotedChanges {
     fileprivate func forEachRemoved(_ body: (StateKey) -> Void) {
         var reader = StateReader(self.removed.bytes)
         for _ in 0..<self.removedCount {
-            guard let key = try? StateKey(&reader) else { preconditionFailure("a key was noted that can't be read") }
+            guard let key = try? StateKey(&reader) else {
+                preconditionFailure("cannot decode a key in the log of deletions")
+            }
             body(key)
         }
     }

@@ -12,7 +12,7 @@ package struct ChannelClock: Sendable {
     package private(set) var current = WatermarkTracker.none
 
     package init(channelCount: Int) {
-        precondition(channelCount >= 1, "a subtask has a channel")
+        precondition(channelCount >= 1, "a subtask must have at least one channel")
         self.channels = Array(repeating: Channel(), count: channelCount)
     }
 

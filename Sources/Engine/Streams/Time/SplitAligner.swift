@@ -16,7 +16,7 @@ package struct SplitAligner: Sendable {
 
     /// Creates an aligner with a non-negative limit in milliseconds.
     package init(limit: Int64) {
-        precondition(limit >= 0, "a limit isn't negative")
+        precondition(limit >= 0, "the limit must not be negative")
         // A limit larger than the range of valid times makes no difference.
         self.limit = min(limit, SliceGrid.timeLimit)
     }

@@ -30,7 +30,7 @@ struct ObservedDisorder: Sendable {
     init(_ order: TimeOrder) {
         switch order {
         case .bounded(let bound):
-            precondition(bound >= 0, "a bound isn't negative")
+            precondition(bound >= 0, "the bound must not be negative")
             // A bound larger than the range of valid times makes no difference.
             self.bound = min(bound, SliceGrid.timeLimit)
             self.covered = .max

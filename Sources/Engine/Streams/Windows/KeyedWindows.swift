@@ -55,7 +55,7 @@ struct KeyedWindows: ~Copyable {
             self.store[number].start = min(self.store[number].start, record.time)
             self.store[number].end = max(self.store[number].end, record.time + 1)
             return self.keptOrEarly(number)
-        case .sliced: preconditionFailure("slices are kept elsewhere")
+        case .sliced: preconditionFailure("sliced windows are not stored per key")
         }
     }
 
@@ -71,7 +71,7 @@ struct KeyedWindows: ~Copyable {
             let states = unsafe self.store.states(of: number)
             try unsafe self.store.states.table.merge(record.states, into: states, arena: &self.arena)
         } catch {
-            throw .corrupt("can't decode the states of a window: \(error)")
+            throw .corrupt("cannot decode the states of a window: \(error)")
         }
         self.store[number].count += 1
     }

@@ -123,7 +123,9 @@ extension SlicedWindows {
         guard try reader.number(UInt32.self) == FrozenSlice.magic,
             try reader.number(UInt32.self) == FrozenSlice.version
         else {
-            throw EngineError.corrupt("a piece of a checkpoint isn't a slice, or of another version of Weir")
+            throw EngineError.corrupt(
+                "a checkpoint piece is not a window slice, or was written by another version of Weir"
+            )
         }
         let start = try reader.number(Int64.self)
         guard self.isSlice(start) else { throw ValueDecodingError.impossible(offset: reader.offset) }

@@ -116,7 +116,7 @@ struct SlicedWindows: ~Copyable {
     }
 
     static func corrupt(_ error: ValueDecodingError) -> EngineError {
-        .corrupt("can't decode the states of a window: \(error)")
+        .corrupt("cannot decode the states of a window: \(error)")
     }
 
     /// Stores the rows without building a table, or returns false if the slice is too large for that.

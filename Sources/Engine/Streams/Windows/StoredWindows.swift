@@ -97,7 +97,7 @@ final class StoredWindows {
         do {
             self.dueAt = try Self.read(state.value, of: key, into: &windows)
         } catch {
-            throw .corrupt("can't decode the windows of a key: \(error)")
+            throw .corrupt("cannot decode the windows of a key: \(error)")
         }
     }
 
@@ -218,9 +218,9 @@ extension SpillError {
     fileprivate static func windowsTooLarge(_ count: Int) -> SpillError {
         SpillError(
             .failed,
-            "can't move windows to disk: those of one key take \(count >> 20) MiB, and a key may have "
-                + "\(ProcessLimits.stateBytes >> 20) MiB there; give the job more memory with --memory, or aggregate instead of "
-                + "collecting values"
+            "cannot spill windows to disk: the windows of one key take \(count >> 20) MiB, but the limit per key is "
+                + "\(ProcessLimits.stateBytes >> 20) MiB; give the job more memory with --memory, or aggregate "
+                + "instead of collecting values"
         )
     }
 }

@@ -130,7 +130,9 @@ struct WindowEmitter: ~Copyable {
         of windows: borrowing SlicedWindows,
         in window: FiredWindow
     ) throws(EngineError) {
-        guard case .aggregates(let function) = self.call else { preconditionFailure("values don't roll") }
+        guard case .aggregates(let function) = self.call else {
+            preconditionFailure("a rolling window requires aggregates")
+        }
         let key = try self.begin(row, in: window)
         self.results.removeAll(keepingCapacity: true)
         var gathered: SliceBox?
@@ -174,7 +176,7 @@ struct WindowEmitter: ~Copyable {
         do {
             key = try row.value(in: &self.machine.workspace.arena)
         } catch {
-            throw .corrupt("can't decode a key: \(error)")
+            throw .corrupt("cannot decode a key: \(error)")
         }
         self.machine.host.window = window
         self.machine.host.groupKey = key
@@ -237,7 +239,7 @@ extension SliceTable {
         } catch {
             let code: EvaluationError.Code =
                 error == .outOfMemory
-                ? .memoryLimit(bytes: Int64(arena.limitBytes)) : .host(message: "can't decode a value: \(error)")
+                ? .memoryLimit(bytes: Int64(arena.limitBytes)) : .host(message: "cannot decode a value: \(error)")
             throw EvaluationError(code, at: column.aggregate.range)
         }
     }

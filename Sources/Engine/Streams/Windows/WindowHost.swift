@@ -97,7 +97,7 @@ struct WindowHost: ~Copyable, MachineHost {
         case .windowEnd: return Value(self.window.end)
         case .pane: return Value(self.window.pane)
         default:
-            throw EvaluationError(.host(message: "\(builtin.name) can't be used inside a job's function"), at: range)
+            throw EvaluationError(.host(message: "\(builtin.name) cannot be used inside a job's function"), at: range)
         }
     }
 

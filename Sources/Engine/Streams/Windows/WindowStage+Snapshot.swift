@@ -244,7 +244,7 @@ extension WindowStage {
         let version = try reader.number(UInt32.self)
         guard magic == SnapshotFormat.magic, version == SnapshotFormat.version else {
             throw EngineError.corrupt(
-                "a blob of a checkpoint isn't the state of windows, or of another version of Weir"
+                "a checkpoint blob is not window state, or was written by another version of Weir"
             )
         }
         let watermark = try reader.number(Int64.self)

@@ -176,7 +176,7 @@ package struct WindowStage: ~Copyable {
             do {
                 record = try TimedRow(payload)
             } catch {
-                throw .corrupt("can't decode a record of a window: \(error)")
+                throw .corrupt("cannot decode a window record: \(error)")
             }
             let key = KeyWords(a: row.a, b: row.b)
             let longKey = unsafe row.keyBytes > 0 ? row.key : nil
@@ -274,7 +274,7 @@ package struct WindowStage: ~Copyable {
             var json = ValueJSON()
             try json.append(try row.value(in: &self.arena), to: &line)
         } catch {
-            throw .corrupt("can't decode a key: \(error)")
+            throw .corrupt("cannot decode a key: \(error)")
         }
         line.append(",\"record\":")
         if let record, let text = String(validating: record.array, as: UTF8.self) {

@@ -4,27 +4,30 @@ extension Builtin {
     var adviceInJob: String {
         if self.handler == .http { return Self.httpAdviceInJob }
         if self.handler == .environment {
-            return "define its value at the top level: functions of a job may run again, and must give the same then"
+            return "define its value at the top level: a job's functions may be re-run and must then give the same "
+                + "result"
         }
         if self.handler == .actors, self.context != .topLevel {
-            return "write to actors at the top level, with what the job has found: functions of a job may run again"
+            return "send messages to actors at the top level, using the job's results: a job's functions may be re-run"
         }
         if self.dataForm != nil || self.handler == .transaction {
-            return "do it at the top level, with what the job has found: functions of a job may run again"
+            return "call it at the top level, using the job's results: a job's functions may be re-run"
         }
         return self.handler == .output
-            ? "emit what is to be seen: functions of a job run in many places at once, and only its output is collected"
-            : "wait for the job at the top level and hand on its results"
+            ? "use emit to produce output: a job's functions run in parallel, and only what they emit is collected"
+            : "wait for the job at the top level and use its results there"
     }
 
     /// The hint for a call in a transaction.
     package var adviceInTransaction: String {
         switch self {
-        case .withLock: "leave it out: a transaction counts as if nobody else did anything meanwhile"
-        case .scanMap: "do it before the transaction, and get the entries again in it: others may add some meanwhile"
+        case .withLock: "remove the lock: a transaction is already isolated from concurrent changes"
+        case .scanMap:
+            "scan before the transaction and read the entries again inside it: other clients may add entries "
+                + "concurrently"
         case .httpGet, .httpPost, .httpRequest: Self.httpAdviceInTransaction
-        case .leaseItem: "write (dequeue! queue): an item comes back where the transaction doesn't count"
-        default: "do it behind the transaction, with what that answers: it runs again where others were faster"
+        case .leaseItem: "use (dequeue! queue): the item returns to the queue if the transaction aborts"
+        default: "move this call after the transaction and use its result: transactions are retried on conflict"
         }
     }
 
@@ -41,13 +44,13 @@ extension Builtin {
     var adviceInActor: String {
         switch self {
         case .await:
-            "only clauses of an actor with :durable false wait; (? other (get)) here sends the answer to the clause "
-                + "((answer (get) value) …)"
+            "only an actor with :durable false can wait; in this actor, use (? other (get)), which delivers the reply "
+                + "to the clause ((answer (get) value) …)"
         case .httpGet, .httpPost, .httpRequest: Self.httpAdviceInActor
         case .withLock, .leaseItem: self.adviceInTransaction
         case .remoteCall, .withCircuitBreaker:
             "a durable actor's step may be retried; use :durable false, or enqueue! the work and consume the queue"
-        default: "do it at the top level, and send the actor what comes of it"
+        default: "call it at the top level, and send the result to the actor"
         }
     }
 }

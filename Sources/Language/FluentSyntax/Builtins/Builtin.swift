@@ -242,7 +242,7 @@ extension Builtin {
             let signature = builtin.signature
             for name in [signature.name] + signature.aliases {
                 let previous = table.updateValue(builtin, forKey: name)
-                precondition(previous == nil, "two builtins are called \(name)")
+                precondition(previous == nil, "two builtins are named \(name)")
             }
         }
         return table

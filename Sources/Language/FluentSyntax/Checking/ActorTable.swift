@@ -53,7 +53,7 @@ struct ActorTable {
         var seen: Set<String> = []
         var next = above.first
         while let supervisor = next, seen.insert(supervisor).inserted {
-            if supervisor == name { return "\(name) supervises itself, or who supervises it" }
+            if supervisor == name { return "\(name) supervises itself, directly or through other supervisors" }
             next = self.parents[supervisor]?.min()
         }
         return nil

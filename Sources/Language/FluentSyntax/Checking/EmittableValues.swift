@@ -21,8 +21,8 @@ struct EmittableValues {
 
         var help: String {
             switch self {
-            case .function: "call it, and emit its value"
-            case .regex: "emit the text that it matches, or that it is written as"
+            case .function: "call it and emit its result"
+            case .regex: "emit the matched text, or the pattern as a string"
             }
         }
     }
@@ -69,9 +69,9 @@ struct EmittableValues {
         let subject = finding.name ?? "this"
         let verb = finding.isInside ? "holds" : "is"
         if self.takesNames, finding.kind == .function {
-            let help = "name it with define at the top level, and send what it captures as values"
+            let help = "define it at the top level, and send the values that it captures separately"
             return Problem(
-                text: "\(subject) \(verb) a function without a name of the program",
+                text: "\(subject) \(verb) a function without a top-level name",
                 help: help,
                 range: finding.range
             )

@@ -276,10 +276,10 @@ struct FunctionUseCheck {
                 switch emission.owner {
                 case .combiner:
                     (
-                        "a combiner can't emit: its value is what counts",
-                        "return the one value that stands for the values"
+                        "a combiner cannot emit: only its return value is used",
+                        "return a single value that combines the values"
                     )
-                case .valued: ("this function can't emit: its value is what counts", "return the value")
+                case .valued: ("this function cannot emit: only its return value is used", "return the value")
                 default: ("emit works only inside a job", "call it in :map or :reduce, or in a function that they call")
                 }
             self.diagnostics.error("emit-outside-job", message, help: help, at: emission.range)
@@ -290,8 +290,8 @@ struct FunctionUseCheck {
             let caller =
                 switch use.owner {
                 case .combiner: "a combiner"
-                case .valued: "a function whose value counts"
-                case .stateful: "a function of process"
+                case .valued: "a function that only returns a value"
+                case .stateful: "a process function"
                 case .actor, .transientActor, .actorState: "an actor"
                 case .supervisor: "a supervisor"
                 case .invariant: "an invariant"
@@ -300,8 +300,8 @@ struct FunctionUseCheck {
                 }
             self.diagnostics.error(
                 "emit-outside-job",
-                "\(use.name) emits, so \(caller) can't use it",
-                help: "it emits at \(self.place(emission)); use it in :map or :reduce only",
+                "\(use.name) emits, so \(caller) cannot use it",
+                help: "it emits at \(self.place(emission)); use it only in :map or :reduce",
                 at: use.range
             )
         }
@@ -313,7 +313,8 @@ struct FunctionUseCheck {
             guard let found = (isForActors ? self.sendable : self.emittable).problem(with: value) else { continue }
             self.diagnostics.error(
                 "cannot-travel",
-                "\(found.text), which \(builtin.name) can't hand on\(isForActors ? "" : ": only data travels")",
+                "\(found.text), which \(builtin.name) cannot "
+                    + "serialise\(isForActors ? "" : ": only data can be sent or stored")",
                 help: found.help,
                 at: found.range
             )
@@ -332,7 +333,7 @@ struct FunctionUseCheck {
             self.diagnostics.error(
                 place.code,
                 "\(use.name) \(place.deed), so it works only \(place.text)",
-                help: "it does at \(self.place(site)); \(place.help)",
+                help: "the call is at \(self.place(site)); \(place.help)",
                 at: use.range
             )
         }
@@ -401,10 +402,10 @@ struct FunctionUseCheck {
             owner == .task
         }
         let effects = self.hosts.filter { $0.builtin.context != .outsideJobs }
-        let place = "what makes the state of an actor"
+        let place = "the initial state of an actor"
         self.checkHosts(effects, in: place, "not-in-actor", advice: \.adviceInActor) { owner, _ in owner == .actorState
         }
-        let advice = { (_: Builtin) in "an invariant only looks: (state-of actor) gives the state of an actor" }
+        let advice = { (_: Builtin) in "an invariant is read-only: use (state-of actor) to read an actor's state" }
         self.checkHosts(effects, in: "an invariant", "not-in-invariant", advice: advice) { owner, _ in
             owner == .invariant
         }
@@ -429,7 +430,7 @@ struct FunctionUseCheck {
         var seen: Set<SourceRange> = []
         for host in hosts where isThere(host.owner, host.isInTransaction) && !isReported(host.range) {
             guard seen.insert(host.range).inserted else { continue }
-            let message = "\(host.builtin.name) works only in the program, not inside \(place)"
+            let message = "\(host.builtin.name) cannot be used inside \(place)"
             self.diagnostics.error(code, message, help: advice(host.builtin), at: host.range)
         }
         let callers = self.functions(reaching: hosts)
@@ -439,8 +440,8 @@ struct FunctionUseCheck {
             else { continue }
             self.diagnostics.error(
                 code,
-                "\(use.name) calls \(host.builtin.name), which works only in the program, not inside \(place)",
-                help: "it does at \(self.place(range)); \(advice(host.builtin))",
+                "\(use.name) calls \(host.builtin.name), which cannot be used inside \(place)",
+                help: "the call is at \(self.place(range)); \(advice(host.builtin))",
                 at: use.range
             )
         }
@@ -449,8 +450,8 @@ struct FunctionUseCheck {
     private mutating func reportTravel(_ name: String, _ word: String, at range: SourceRange) {
         self.diagnostics.error(
             "cannot-travel",
-            "\(name) is \(word) and can't travel to the workers with the job's function",
-            help: "get what the function needs at the top level, and use that value",
+            "\(name) is \(word) and cannot be sent to the workers with the job's function",
+            help: "compute the value that the function needs at the top level, and use that value instead",
             at: range
         )
     }

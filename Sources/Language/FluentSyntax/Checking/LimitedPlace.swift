@@ -42,29 +42,29 @@ package enum LimitedPlace: CaseIterable, Sendable {
 
     var text: String {
         switch self {
-        case .window: "where a window's values are reduced"
-        case .record: "where a record of a stream is at hand"
-        case .lookup: "in functions of a job that take records, and in the :reduce of a batch job"
-        case .file: "where a record is at hand as it was read"
+        case .window: "in the reduce function of a window"
+        case .record: "in functions that process a stream record"
+        case .lookup: "in job functions that take records, and in the :reduce of a batch job"
+        case .file: "in functions that receive a record directly from the source"
         case .side: "in the :map of a streaming job"
-        case .state, .stateChange: "where the records of a key are processed"
+        case .state, .stateChange: "in functions that process the records of a key"
         case .actor, .actorIdentity: "in an actor"
         case .invariant: "in an invariant"
-        case .alert: "where a stream's windows are reduced or the records of a key are processed"
+        case .alert: "in the reduce function of a window, and in functions that process the records of a key"
         }
     }
 
     /// A phrase that describes what a function does by calling one of the restricted builtins.
     var deed: String {
         switch self {
-        case .window: "asks for its window"
-        case .record: "asks for the record of a stream"
-        case .lookup: "looks up in a table"
-        case .file: "asks for the file of a record"
+        case .window: "accesses the current window"
+        case .record: "accesses the current stream record"
+        case .lookup: "uses a lookup table"
+        case .file: "accesses the source file of a record"
         case .side: "writes to a side output"
-        case .state, .stateChange: "uses the state of a key"
-        case .actor, .actorIdentity: "does what only actors do"
-        case .invariant: "looks into actors"
+        case .state, .stateChange: "uses keyed state"
+        case .actor, .actorIdentity: "uses an actor-only operation"
+        case .invariant: "reads the state of actors"
         case .alert: "alerts"
         }
     }
@@ -73,17 +73,17 @@ package enum LimitedPlace: CaseIterable, Sendable {
         switch self {
         case .window: "call it in the :reduce of a define-streaming-job, or in a function that it calls"
         case .record:
-            "call it in the :map or :time of a define-streaming-job, or in a function that they call; (source-file) tells the file "
-                + "also in a batch job"
+            "call it in the :map or :time of a define-streaming-job, or in a function that they call; in a batch job, "
+                + "use (source-file) to get the file name"
         case .lookup, .file: "call it in :map, or in a function that it calls"
-        case .side: "call it there, or write (side :name SINK F) in a define-stream-processor"
+        case .side: "call it there, or use (side :name SINK F) in a define-stream-processor"
         case .state: "call it in the on-event or on-timer of a process, or in a function that they call"
         case .stateChange:
-            "call it in the on-event or on-timer of a process, or in a function that they call; "
-                + "in an actor write (become state) or (send-after time (self) message)"
-        case .actor, .actorIdentity: "call it in a clause of receive, or in a function that it calls"
-        case .invariant: "ask the actor for it: (await (? actor (get)))"
-        case .alert: "call it in the :reduce of a define-streaming-job or in a process; elsewhere emit what is found"
+            "call it in the on-event or on-timer of a process, or in a function that they call; in an actor, use "
+                + "(become state) or (send-after time (self) message)"
+        case .actor, .actorIdentity: "call it in a receive clause, or in a function that the clause calls"
+        case .invariant: "request the state from the actor: (await (? actor (get)))"
+        case .alert: "call it in the :reduce of a define-streaming-job or in a process; elsewhere, use emit instead"
         }
     }
 }

@@ -114,7 +114,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         guard arguments.count == 2 else {
             return Problem(
                 place: .option("zone"),
-                message: "with :zone sliding-window needs the slide too",
+                message: "sliding-window requires a slide if :zone is set",
                 help: help
             )
         }
@@ -123,7 +123,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         }
         return Problem(
             place: .argument(0),
-            message: "with :zone the size of sliding-window is a multiple of the slide",
+            message: "the size of sliding-window must be a multiple of the slide if :zone is set",
             help: help
         )
     }
@@ -134,8 +134,8 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         else { return nil }
         return Problem(
             place: .option("offset"),
-            message: ":offset of tumbling-window can't be as long as the window",
-            help: "windows begin at multiples of their size, moved by the offset: write less than "
+            message: ":offset of tumbling-window must be shorter than the window",
+            help: "windows start at multiples of their size plus the offset: use less than "
                 + TimeSpan.text(of: size)
         )
     }
@@ -154,13 +154,16 @@ extension StreamSetting.Rule {
             return ("needs the name of a time zone, found \(value.foundText)", "write \"Europe/Berlin\" or \"UTC\"")
         case .count:
             if case .integer(let count) = value, (1...StreamSetting.countLimit).contains(count) { return nil }
-            return ("needs a number of records, found \(value.foundText)", "write 1 to \(StreamSetting.countLimit)")
+            return (
+                "needs a number of records, found \(value.foundText)",
+                "use a number from 1 to \(StreamSetting.countLimit)"
+            )
         case .word(let words):
             let list = words.map { "'" + $0 }.joined(separator: " or ")
             guard let word = value.optionText else {
-                return ("takes a word, found \(value.foundText)", "write \(list)")
+                return ("needs a symbol, found \(value.foundText)", "write \(list)")
             }
-            return words.contains(word) ? nil : ("can't be \(word)", "write \(list)")
+            return words.contains(word) ? nil : ("cannot be \(word)", "write \(list)")
         }
     }
 }

@@ -53,8 +53,8 @@ struct DiagnosticList {
                 Diagnostic(
                     .error,
                     "too-many-problems",
-                    "\(self.droppedCount) more problems aren't shown",
-                    help: "correct the first ones and check again",
+                    "\(self.droppedCount) more problems are not shown",
+                    help: "fix the problems above and check again",
                     at: SourceRange(start: last.range.end, end: last.range.end)
                 )
             )

@@ -115,7 +115,7 @@ package struct ImportBundler {
         }
         guard self.bundle.bytes.count <= Self.byteLimit else {
             let message = "the program and its imports are larger than \(Self.byteLimit >> 20) MiB"
-            throw failure("import-limit", message, help: "let the program read its data from files")
+            throw failure("import-limit", message, help: "move large data out of the program and read it from files")
         }
     }
 }

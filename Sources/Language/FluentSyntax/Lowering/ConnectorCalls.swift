@@ -111,8 +111,8 @@ extension Lowering {
             guard let timeless = parts.first(where: { !connectors.givesTime($0.name) }) else { continue }
             self.diagnostics.error(
                 "missing-option",
-                "\(timeless.name) gives its records no time, and the stream doesn't say where it is",
-                help: "add :time :field, or :time (lambda (record) …), which gives milliseconds since 1970",
+                "\(timeless.name) does not provide event times, and the stream has no :time option",
+                help: "add :time :field, or :time (lambda (record) …) returning milliseconds since 1970",
                 at: timeless.range
             )
         }

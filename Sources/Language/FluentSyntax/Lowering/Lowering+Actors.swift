@@ -55,7 +55,7 @@ extension Lowering {
         if let upgrade = written.first(where: { $0.name == "upgrade" }), version?.value.isAboveOne != true {
             self.diagnostics.error(
                 "missing-option",
-                "an :upgrade needs a :version above 1: it makes states of the version before into those of this one",
+                ":upgrade requires a :version above 1, because it converts state from the previous version",
                 help: "write :version 2",
                 at: upgrade.range
             )
@@ -82,15 +82,19 @@ extension Lowering {
             let nearest = found?.optionText.flatMap { NearestName.find($0, among: names) }
             self.refuseValue(
                 of: option,
-                "where its actors are",
+                "a placement",
                 help: (nearest.map { "did you mean '\($0)? " } ?? "")
-                    + "write 'singleton for one in the cluster, 'keyed for one for each key, 'anywhere for any number"
+                    + "use 'singleton for one per cluster, 'keyed for one per key, or 'anywhere for any number"
             )
         case ("version", .integer(1...)?): break
-        case ("version", _): self.refuseValue(of: option, "a number from 1", help: "write :version 2")
+        case ("version", _): self.refuseValue(of: option, "a positive integer", help: "write :version 2")
         case (_, .boolean?): break
         default:
-            self.refuseValue(of: option, "true or false", help: "write it out: others read it before the program runs")
+            self.refuseValue(
+                of: option,
+                "true or false",
+                help: "use a literal, because the value is read before the program runs"
+            )
         }
         return value
     }
@@ -117,12 +121,12 @@ extension Lowering {
             }
             let message =
                 found != nil && clause.headSymbol == ActorForms.receive
-                ? "an actor has one receive, with a clause for each message"
-                : "define-distributed-actor can't have this clause"
+                ? "an actor can have only one receive, with a clause for each message"
+                : "this clause is not allowed in define-distributed-actor"
             _ = self.malformed(.distributedActor, message, at: clause.range)
         }
         if found == nil, clauses.isEmpty {
-            let message = "\(name.symbol ?? "this actor") has no receive, so it takes no message"
+            let message = "\(name.symbol ?? "this actor") has no receive, so it cannot handle any message"
             _ = self.fail("missing-option", message, help: "write \(Self.receiveUsage)", at: name.range)
         }
         return found
@@ -135,7 +139,7 @@ extension Lowering {
         guard items.count > 1 else {
             return self.fail(
                 "malformed-form",
-                "this receive has no clauses, so it takes no message",
+                "this receive has no clauses, so it cannot handle any message",
                 help: "write \(Self.receiveUsage)",
                 at: clause.range
             )

@@ -51,7 +51,7 @@ extension Lowering {
             if let name = node.symbol, !name.hasPrefix("_"), !patterns.names.insert(name).inserted {
                 self.diagnostics.error(
                     "duplicate-name",
-                    "two parameters are called \(name)",
+                    "two parameters are named \(name)",
                     help: "give each its own name; _ may be used several times",
                     at: node.range
                 )
@@ -75,8 +75,8 @@ extension Lowering {
         let others = function.parameters.last?.symbol ?? "others"
         self.diagnostics.error(
             "rest-parameters",
-            "functions take as many arguments as they have parameters: there are no rest parameters",
-            help: "take a list in place of them, as in (lambda (first \(others)) …), and call it with [b c]",
+            "rest parameters are not supported: a function takes a fixed number of arguments",
+            help: "take a list instead, as in (lambda (first \(others)) …), and pass [b c] for it",
             at: range
         )
     }
@@ -128,8 +128,8 @@ extension Lowering {
         {
             self.diagnostics.warning(
                 "shadowed-builtin",
-                "this definition hides the builtin \(name) in the whole file",
-                help: "choose another name unless that is meant",
+                "this definition shadows the builtin \(name) in the whole file",
+                help: "choose another name unless this is intended",
                 at: node.range
             )
         }
@@ -142,10 +142,10 @@ extension Lowering {
         if items.count > 1, let defined = items[1].symbol ?? items[1].headSymbol { self.refusedNames.insert(defined) }
         let advice =
             name == SpecialForm.define.rawValue
-            ? "use let inside a body, or letrec for a function that calls itself" : "move it out of the form around it"
+            ? "use let inside a body, or letrec for a function that calls itself" : "move it out of the enclosing form"
         return self.fail(
             "inner-definition",
-            "\(name) stands at the top level of a file only",
+            "\(name) is allowed only at the top level of a file",
             help: advice,
             at: head.range
         )
@@ -238,7 +238,11 @@ extension Lowering {
             let value = self.lower(pair.value, name: pair.name.symbol ?? "")
             guard let variable else { continue }
             guard case .lambda(let lambda) = value.kind else {
-                _ = self.malformed(.letrec, "letrec binds functions; \(variable.name) isn't one", at: pair.value.range)
+                _ = self.malformed(
+                    .letrec,
+                    "letrec can bind only functions, and \(variable.name) is not one",
+                    at: pair.value.range
+                )
                 continue
             }
             functions.append(FunctionBinding(variable, lambda))
