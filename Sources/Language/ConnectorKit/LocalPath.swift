@@ -1,54 +1,55 @@
-/// A path as programs and command lines write it: what it stands for on this machine, or why it can't lie there.
+/// The resolution and validation of paths that appear in programs and on command lines.
 ///
-/// | written                       | stands for                                                      |
+/// | path                          | meaning                                                         |
 /// | ----------------------------- | --------------------------------------------------------------- |
-/// | `~`, `~/…`                    | the home directory, and what is in it; `./~` is a name          |
-/// | `file:///…`, `file:/…`        | the path behind it, `%20` and its like decoded                  |
-/// | `s3://…`, any other scheme    | nothing here                                                    |
-/// | `$HOME/…`, `${DIR}/…`         | nothing here: shells know variables                             |
-/// | `C:\…`, `C:/…`, `\\server\…`  | nothing here                                                    |
-/// | a path with a zero character  | nothing anywhere                                                |
+/// | `~`, `~/…`                    | the home directory or a path in it; `./~` is a literal name     |
+/// | `file:///…`, `file:/…`        | the URL's path, with escapes such as `%20` decoded              |
+/// | `s3://…`, any other scheme    | rejected, because it is not local                               |
+/// | `$HOME/…`, `${DIR}/…`         | rejected, because only shells expand variables                  |
+/// | `C:\…`, `C:/…`, `\\server\…`  | rejected, because it is a Windows path                          |
+/// | a path with a NUL character   | rejected, because it is invalid                                 |
 public enum LocalPath {
-    /// The path that a text stands for; the text itself where it is none that ``problem(with:home:)`` lets pass.
+    /// Returns the resolved path, or the text unchanged if ``problem(with:home:)`` rejects it.
     ///
-    /// `home`: The home directory; nil where nobody has said which.
+    /// `home` is the home directory, or nil if it is unknown.
     public static func resolved(_ text: String, home: String?) -> String {
         if let path = self.path(ofFileAddress: text) { return path }
         guard let home, text == "~" || text.hasPrefix("~/") else { return text }
         return home + text.dropFirst()
     }
 
-    /// What is wrong with a text as a path, as a predicate with advice; nil: nothing.
+    /// Returns nil if the text is a valid local path, and otherwise a phrase that describes the problem and gives
+    /// advice.
     public static func problem(with text: String, home: String?) -> String? {
         if text.utf8.contains(0) {
             let shown = text.split(separator: "\0", omittingEmptySubsequences: false).joined(separator: #"\0"#)
-            return "can't use '\(shown)' as a path: no name has a zero character; leave that out"
+            return "cannot use '\(shown)' as a path: file names cannot contain a NUL character; remove it"
         }
         if text.hasPrefix("~") {
             let user = text.dropFirst().prefix { $0 != "/" }
             guard user.isEmpty else {
-                // Without a slash it is a name, such as that of a backup.
+                // Without a slash this is an ordinary file name, such as that of a backup.
                 guard text.contains("/") else { return nil }
-                return "can't tell where '\(text)' is: write the path of \(user)'s home directory, or './\(text)' for "
-                    + "a directory that is called so"
+                return "cannot resolve '\(text)': use the full path of \(user)'s home directory, or './\(text)' for a "
+                    + "directory with that literal name"
             }
-            return home == nil ? "can't tell where '\(text)' is: HOME isn't set; write the whole path" : nil
+            return home == nil ? "cannot resolve '\(text)': HOME is not set; use the full path" : nil
         }
         if text.hasPrefix("${") || text.hasPrefix("$") && text.utf8.dropFirst().first.map(self.isLetter) == true {
             return
-                "can't tell where '\(text)' is: a variable that a shell replaces; write the path, or './\(text)' for one "
-                + "that is called so, or have the shell give it with -D"
+                "cannot resolve '\(text)': shell variables are not expanded; use the full path, pass the value from "
+                + "the shell with -D, or use './\(text)' for a path with that literal name"
         }
         if let windows = self.windowsProblem(text) { return windows }
         guard let scheme = self.scheme(of: text) else { return nil }
         guard scheme == "file" else {
-            return "takes paths of this machine, and '\(text)' lies elsewhere; \(self.advice(for: scheme, text))"
+            return "accepts only local paths, but '\(text)' is remote; \(self.advice(for: scheme, text))"
         }
         guard self.path(ofFileAddress: text) == nil else { return nil }
-        return "can't tell where '\(text)' is: an address of a file has three slashes; write 'file:///…', or the path"
+        return "cannot resolve '\(text)': a file URL needs three slashes; use 'file:///…' or a plain path"
     }
 
-    /// What stands before `://`, in small letters.
+    /// Returns the URL scheme in lower case, or nil if there is none.
     private static func scheme(of text: String) -> String? {
         let scheme = text.utf8.prefix { $0 != UInt8(ascii: ":") }
         let rest = text.utf8.dropFirst(scheme.count)
@@ -65,41 +66,41 @@ public enum LocalPath {
         self.isLetter(byte) || (UInt8(ascii: "0")...UInt8(ascii: "9")).contains(byte) || "+-.".utf8.contains(byte)
     }
 
-    /// How people get at what lies there.
+    /// Returns advice on how to access data with this URL scheme.
     private static func advice(for scheme: String, _ text: String) -> String {
         switch scheme {
         case "s3", "s3a", "s3n":
-            "copy it with 'aws s3 cp --recursive', or mount the bucket ('rclone mount') and write the path of the mount"
+            "copy it with 'aws s3 cp --recursive', or mount the bucket ('rclone mount') and use the mounted path"
         case "gs", "gcs":
-            "copy it with 'gcloud storage cp --recursive', or mount the bucket ('gcsfuse') and write the path of the mount"
+            "copy it with 'gcloud storage cp --recursive', or mount the bucket ('gcsfuse') and use the mounted path"
         case "hdfs", "viewfs", "webhdfs":
-            "copy it with 'hdfs dfs -get' or 'hdfs dfs -put', or mount it ('hadoop-fuse-dfs') and write the path of the mount"
+            "copy it with 'hdfs dfs -get' or 'hdfs dfs -put', or mount it ('hadoop-fuse-dfs') and use the mounted path"
         case "abfs", "abfss", "wasb", "wasbs", "az", "azure", "adl":
-            "copy it with 'azcopy copy', or mount it ('blobfuse2') and write the path of the mount"
+            "copy it with 'azcopy copy', or mount it ('blobfuse2') and use the mounted path"
         case "http", "https", "ftp":
-            "fetch it first ('curl -O'), or pipe it into a job that reads (stdin)"
+            "download it first ('curl -O'), or pipe it into a job that reads (stdin)"
         default:
-            "copy it here, or mount it, and write that path"
+            "copy it to this machine or mount it, and use the local path"
         }
     }
 
-    /// Paths of Windows, which would be names with strange characters here.
+    /// Returns an error for a Windows path, which would otherwise be treated as a file name with unusual characters.
     private static func windowsProblem(_ text: String) -> String? {
         let bytes = Array(text.utf8.prefix(3))
         if bytes.starts(with: #"\\"#.utf8) {
-            return "can't read or write '\(text)', a share of Windows; mount it and write the path of the mount"
+            return "cannot access the Windows share '\(text)'; mount it and use the mounted path"
         }
         guard bytes.count == 3, self.isLetter(bytes[0]), bytes[1] == UInt8(ascii: ":"),
             bytes[2] == UInt8(ascii: "\\") || bytes[2] == UInt8(ascii: "/"),
-            // An address whose scheme is one letter has two slashes.
+            // Two slashes indicate a URL with a one-letter scheme, not a drive.
             !text.dropFirst(2).hasPrefix("//")
         else { return nil }
         let rest = String(text.dropFirst(2).map { $0 == "\\" ? "/" : $0 })
         let drive = text.prefix(1).lowercased()
-        return "can't read or write '\(text)', a path of Windows; below WSL it is '/mnt/\(drive)\(rest)'"
+        return "cannot access the Windows path '\(text)'; under WSL, use '/mnt/\(drive)\(rest)'"
     }
 
-    /// The path of `file:///path`, `file://localhost/path` and `file:/path`; nil where it is none of them.
+    /// Returns the path in `file:///path`, `file://localhost/path` or `file:/path`, or nil for any other text.
     private static func path(ofFileAddress text: String) -> String? {
         guard self.scheme(of: text) == "file" else { return nil }
         var rest = text.dropFirst("file:".count)
@@ -112,7 +113,9 @@ public enum LocalPath {
         return self.withoutEscapes(rest)
     }
 
-    /// With the bytes for which `%20` and its like stand; a sign that no two digits follow is one.
+    /// Decodes percent escapes such as `%20`.
+    ///
+    /// A `%` that is not followed by two hexadecimal digits is kept.
     private static func withoutEscapes(_ text: Substring) -> String {
         guard text.contains("%") else { return String(text) }
         let bytes = Array(text.utf8)

@@ -1,37 +1,41 @@
-/// Why evaluating an expression failed: the same on every machine that runs the language.
+/// An error in evaluating an expression, which is the same in every implementation of the language.
 ///
-/// Two evaluations agree when their `code`s are equal and they failed at the same `range`.
+/// Two evaluations agree if their `code`s are equal and they failed at the same `range`.
 package struct EvaluationError: Error, Hashable, Sendable {
     package enum Code: Error, Hashable, Sendable {
-        /// `operation` is the builtin's name, or `call`, `emit`, `for`; the other two are names of types as
-        /// ``TypeName`` writes them.
+        /// A value has the wrong type.
+        ///
+        /// `operation` is the builtin's name, or `call`, `emit` or `for`. `expected` and `found` are names from
+        /// ``TypeName``.
         case typeMismatch(operation: String, expected: String, found: String)
         case integerOverflow(operation: String)
         case divisionByZero(operation: String)
         case indexOutOfRange(operation: String, index: Int64, count: Int64)
-        /// A value of the right type that makes no sense there: `(range 0 10 0)`.
+        /// A value has the right type but is invalid, such as the step in `(range 0 10 0)`.
         case invalidArgument(operation: String, reason: String)
         case argumentCount(function: String, expected: Int, found: Int)
-        /// No clause of a `match` fits.
+        /// No clause of a `match` matches the value.
         case noMatch
-        /// `throw`: the value, as `str` prints it.
+        /// A value was thrown with `throw`.
+        ///
+        /// The payload is the value as `str` prints it.
         case thrown(String)
-        /// A global used before its `define` ran.
+        /// A global was used before its `define` ran.
         case undefined(name: String)
         case stepLimit(Int64)
         case memoryLimit(bytes: Int64)
         case callDepthLimit(Int64)
-        /// A regular expression needed more work than is allowed: it backtracks catastrophically.
+        /// A regular expression exceeded its work limit because of catastrophic backtracking.
         case regexLimit
-        /// A parameter without a default that the command line doesn't set.
+        /// A parameter has no default and was not set on the command line.
         case unsetParameter(name: String)
-        /// The work that this belongs to was called off.
+        /// The work that this evaluation belongs to was cancelled.
         case cancelled
-        /// A host function failed: a job that can't be submitted, a wait that failed.
+        /// A host function failed, for example while submitting or waiting for a job.
         case host(message: String)
         /// A call to a service, or to another system, failed.
         case call(CallFailure)
-        /// A job could not read a map, which is no fault of the record.
+        /// A job could not read a map, for a reason that is unrelated to the record.
         case lookupFailed(message: String)
         /// No node that has the data is reachable; the same call may succeed later.
         case unavailable(String)
@@ -47,24 +51,26 @@ package struct EvaluationError: Error, Hashable, Sendable {
 }
 
 extension EvaluationError.Code {
-    /// What to do where a field was asked for in a way that finds none.
+    /// Returns advice for common type mismatches, to be appended to the message.
     private static func advice(expected: String, found: String) -> String {
         switch (expected, found) {
         case (TypeName.namedFields, TypeName.list):
-            ", whose elements have no names: read CSV with (csv :header true), or ask by place with (get row 0); "
-                + "where lists are meant to have none, give a default: (get row :name nil)"
+            ", whose elements have no names: read CSV with (csv :header true), or access by index with (get row 0); if "
+                + "lists are expected here, give a default: (get row :name nil)"
         case (TypeName.distributedMap, TypeName.map):
-            ": (assoc m key value) answers a map with one more entry, and (distributed-map \"name\") is one for all"
+            ": use (assoc m key value) to get a copy of the map with an added entry, or (distributed-map \"name\") for "
+                + "a shared map"
         case (TypeName.distributedCounter, TypeName.distributedMap):
-            ": increment! needs a map with :consistency 'eventual, get reads its keys, and update! changes a strong map"
-        case (_, TypeName.distributedCounter): ": increment!, decrement! and get-value work on one"
-        case (_, TypeName.distributedSet): ": add!, remove!, contains? and members work on one"
+            ": increment! requires a map with :consistency 'eventual; use get to read a map's keys, and update! to "
+                + "change a strongly consistent map"
+        case (_, TypeName.distributedCounter): ": use increment!, decrement! or get-value on a counter"
+        case (_, TypeName.distributedSet): ": use add!, remove!, contains? or members on a set"
         case (_, TypeName.distributedMap):
-            ": get, contains? and keys read one, put!, cas!, update! and remove! change it"
-        case (_, TypeName.distributedQueue): ": enqueue!, dequeue!, lease! and done! work on one"
-        case (_, TypeName.distributedLock): ": write (with-lock lock body…)"
+            ": use get, contains? or keys to read the map, and put!, cas!, update! or remove! to change it"
+        case (_, TypeName.distributedQueue): ": use enqueue!, dequeue!, lease! or done! on a queue"
+        case (_, TypeName.distributedLock): ": use (with-lock lock body…)"
         case (TypeName.fieldName, TypeName.symbol):
-            ", which never equals one: write :user or \"user\" and not 'user"
+            ", which never matches a field name: use :user or \"user\" instead of 'user"
         default: ""
         }
     }
@@ -94,7 +100,7 @@ extension EvaluationError.Code {
         }
     }
 
-    /// Whether it is the program that is wrong, whatever the values are.
+    /// Whether the error is a fault of the program rather than of the values that it processes.
     package var isProgramFault: Bool {
         switch self {
         case .undefined, .unsetParameter, .lookupFailed: true
@@ -102,9 +108,9 @@ extension EvaluationError.Code {
         }
     }
 
-    /// Whether an error of this ``name`` comes of the program's text: what failed so fails again.
+    /// Returns whether an error with this ``name`` is deterministic, so that a retry would fail again.
     ///
-    /// It doesn't of what a program throws, of limits, and of what is outside.
+    /// Thrown values, resource limits and external failures are not considered permanent.
     package static func isPermanent(_ name: String) -> Bool {
         switch name {
         case "type-mismatch", "integer-overflow", "division-by-zero", "index-out-of-range", "invalid-argument",
@@ -114,10 +120,10 @@ extension EvaluationError.Code {
         }
     }
 
-    /// What happened and what to do about it, in one sentence without a full stop.
+    /// A description of the error and how to fix it, in one sentence without a full stop.
     package var message: String { self.message(evaluating: "one record") }
 
-    /// As ``message``, where limits are those of something else than a record: `one key`.
+    /// Returns ``message`` for limits that apply to something other than a record, such as `one key`.
     package func message(evaluating what: String) -> String {
         switch self {
         case .typeMismatch(let operation, let expected, let found):
@@ -127,7 +133,8 @@ extension EvaluationError.Code {
         case .divisionByZero(let operation):
             "\(operation) by zero; test the divisor first"
         case .indexOutOfRange("substring", let index, let count):
-            "substring: position \(index) is before its start or behind the end of the text, which has \(count) characters"
+            "substring: position \(index) is before the start position or past the end of the string, which has "
+                + "\(count) characters"
         case .indexOutOfRange(let operation, let index, let count):
             "\(operation): index \(index) is outside 0..<\(count); give a default as the last argument"
         case .invalidArgument(let operation, let reason):
@@ -135,23 +142,24 @@ extension EvaluationError.Code {
         case .argumentCount(let function, let expected, let found):
             "\(function.isEmpty ? "the function" : function) takes \(expected) argument\(expected == 1 ? "" : "s"), got \(found)"
         case .noMatch:
-            "no clause of this match fits the value; add a clause with _"
+            "no clause of this match matches the value; add a clause with _"
         case .thrown(let value):
             "uncaught throw: \(value)"
         case .undefined(let name):
-            "\(name) is used before its define has run; move its define above the form, or the job, that uses it"
+            "\(name) is used before its define has run; move its define above the form or job that uses it"
         case .stepLimit(let limit):
-            "\(what) took more than \(limit) step\(limit == 1 ? "" : "s"); is there an endless loop or recursion? (--step-limit raises the limit)"
+            "\(what) took more than \(limit) step\(limit == 1 ? "" : "s"); is there an infinite loop or recursion? "
+                + "(--step-limit raises the limit)"
         case .memoryLimit(let bytes):
             "\(what) needed more than \(bytes) byte\(bytes == 1 ? "" : "s"); build smaller values (--record-memory raises the limit)"
         case .callDepthLimit(let limit):
-            "calls are nested deeper than \(limit); is there an endless recursion?"
+            "calls are nested more than \(limit) deep; is there an infinite recursion?"
         case .regexLimit:
             "this regular expression backtracks too much on this input; make its repetitions unambiguous"
         case .unsetParameter(let name):
-            "the parameter \(name) isn't set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
+            "the parameter \(name) is not set; pass it as -D \(name)=…, or give it a default: (param \"\(name)\" \"…\")"
         case .cancelled:
-            "\(what) wasn't finished: the job was cancelled"
+            "\(what) was not finished because the job was cancelled"
         case .host(let message), .lookupFailed(let message), .unavailable(let message):
             message
         case .call(let failure):
@@ -184,8 +192,8 @@ package enum TypeName {
     package static let distributedCounter = "a distributed counter"
     package static let distributedSet = "a distributed set"
 
-    /// Of what is asked for a field by its name.
-    package static let namedFields = "a map to find a name in"
-    /// Of what such a field is asked for with.
-    package static let fieldName = "the name of a field"
+    /// The expected type when a field is accessed by name.
+    package static let namedFields = "a map with named fields"
+    /// The expected type of the key when a field is accessed by name.
+    package static let fieldName = "a field name"
 }

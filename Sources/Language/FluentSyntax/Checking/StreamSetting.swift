@@ -1,4 +1,4 @@
-/// Calls that make what an option of a streaming job takes: a window, a watermark, a trigger.
+/// A constructor for the value of a streaming job's option: a window, a watermark or a trigger.
 package enum StreamSetting: String, CaseIterable, Sendable {
     case tumblingWindow = "tumbling-window"
     case slidingWindow = "sliding-window"
@@ -8,7 +8,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
     case outOfOrderness = "bounded-out-of-orderness"
     case trigger
 
-    /// The most records that a count may ask for.
+    /// The maximum record count of a window or trigger.
     package static let countLimit: Int64 = 1_000_000_000
 
     package var isWindow: Bool {
@@ -30,13 +30,13 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         }
     }
 
-    /// What a value must be.
+    /// A constraint on a value.
     fileprivate enum Rule {
         case span(atLeast: Int64)
-        /// A span, or months.
+        /// A duration or a number of months.
         case windowLength
         case zone
-        /// How many records.
+        /// A number of records.
         case count
         case word([String])
     }
@@ -68,7 +68,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         return min(all, 1)...all
     }
 
-    /// Something wrong with a value.
+    /// A problem with a value.
     package struct Problem {
         package enum Place {
             case argument(Int)
@@ -80,12 +80,12 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         package let help: String
     }
 
-    /// What is wrong with the values of a call whose shape is right.
+    /// Validates the values of a call whose structure is correct.
     ///
     /// - Parameters:
-    ///   - arguments: Nil: not known yet.
-    ///   - options: By name; nil: not known yet.
-    /// - Returns: At most one for each value.
+    ///   - arguments: The arguments, with nil for each one that is not known yet.
+    ///   - options: The options by name, with nil for each value that is not known yet.
+    /// - Returns: At most one problem for each value.
     package func problems(arguments: [Constant?], options: [(name: String, value: Constant?)]) -> [Problem] {
         var found: [Problem] = []
         for (index, (parameter, value)) in zip(self.parameters, arguments).enumerated() {
@@ -107,14 +107,14 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         return found
     }
 
-    /// A window that follows a clock is made of whole days, or whatever its slide is.
+    /// Checks that a sliding window with a time zone has a slide, and that its size is a multiple of that slide.
     private func slideProblem(_ arguments: [Constant?], _ options: [(name: String, value: Constant?)]) -> Problem? {
         guard self == .slidingWindow, options.contains(where: { $0.name == "zone" }) else { return nil }
         let help = "write (sliding-window \"7 d\" \"1 d\" :zone \"Europe/Berlin\")"
         guard arguments.count == 2 else {
             return Problem(
                 place: .option("zone"),
-                message: "with :zone sliding-window needs the slide too",
+                message: "sliding-window requires a slide if :zone is set",
                 help: help
             )
         }
@@ -123,7 +123,7 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         }
         return Problem(
             place: .argument(0),
-            message: "with :zone the size of sliding-window is a multiple of the slide",
+            message: "the size of sliding-window must be a multiple of the slide if :zone is set",
             help: help
         )
     }
@@ -134,8 +134,8 @@ package enum StreamSetting: String, CaseIterable, Sendable {
         else { return nil }
         return Problem(
             place: .option("offset"),
-            message: ":offset of tumbling-window can't be as long as the window",
-            help: "windows begin at multiples of their size, moved by the offset: write less than "
+            message: ":offset of tumbling-window must be shorter than the window",
+            help: "windows start at multiples of their size plus the offset: use less than "
                 + TimeSpan.text(of: size)
         )
     }
@@ -154,13 +154,16 @@ extension StreamSetting.Rule {
             return ("needs the name of a time zone, found \(value.foundText)", "write \"Europe/Berlin\" or \"UTC\"")
         case .count:
             if case .integer(let count) = value, (1...StreamSetting.countLimit).contains(count) { return nil }
-            return ("needs a number of records, found \(value.foundText)", "write 1 to \(StreamSetting.countLimit)")
+            return (
+                "needs a number of records, found \(value.foundText)",
+                "use a number from 1 to \(StreamSetting.countLimit)"
+            )
         case .word(let words):
             let list = words.map { "'" + $0 }.joined(separator: " or ")
             guard let word = value.optionText else {
-                return ("takes a word, found \(value.foundText)", "write \(list)")
+                return ("needs a symbol, found \(value.foundText)", "write \(list)")
             }
-            return words.contains(word) ? nil : ("can't be \(word)", "write \(list)")
+            return words.contains(word) ? nil : ("cannot be \(word)", "write \(list)")
         }
     }
 }
@@ -168,7 +171,7 @@ extension StreamSetting.Rule {
 extension Constant {
     fileprivate var milliseconds: Int64? { TimeSpan.milliseconds(of: self) }
 
-    /// How long a window is at least.
+    /// The minimum length of the window in milliseconds.
     fileprivate var windowMilliseconds: Int64? {
         TimeSpan.months(of: self).map { $0 * 28 * 86_400_000 } ?? self.milliseconds
     }

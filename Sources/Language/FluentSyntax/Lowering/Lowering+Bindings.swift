@@ -14,21 +14,23 @@ extension Lowering {
         }
         let function = FunctionText(name: name, parameters: parameters[...], body: items[2...], range: range)
         let lambda = self.lowerFunction(function)
-        // How many arguments were meant nobody knows.
+        // The intended argument count is unknown, so a placeholder is returned.
         guard !function.hasRest else { return Expression(.constant(.nil), range: range) }
         return Expression(.lambda(lambda), range: range)
     }
 
-    /// The parts of a function as written.
+    /// The unlowered parts of a function.
     struct FunctionText {
         let name: String
         let parameters: ArraySlice<SyntaxNode>
         let body: ArraySlice<SyntaxNode>
         let range: SourceRange
-        /// Off for functions whose parameters are given by what calls them.
+        /// Whether unused parameters produce warnings.
+        ///
+        /// It is false if the caller dictates the parameters.
         var warnsWhenUnused = true
 
-        /// Whether it is to take any number of arguments, as functions of other languages may.
+        /// Whether the function tries to declare variadic parameters, as other languages allow.
         var hasRest: Bool { self.parameters.contains(where: \.isRestMarker) }
     }
 
@@ -49,7 +51,7 @@ extension Lowering {
             if let name = node.symbol, !name.hasPrefix("_"), !patterns.names.insert(name).inserted {
                 self.diagnostics.error(
                     "duplicate-name",
-                    "two parameters are called \(name)",
+                    "two parameters are named \(name)",
                     help: "give each its own name; _ may be used several times",
                     at: node.range
                 )
@@ -73,8 +75,8 @@ extension Lowering {
         let others = function.parameters.last?.symbol ?? "others"
         self.diagnostics.error(
             "rest-parameters",
-            "functions take as many arguments as they have parameters: there are no rest parameters",
-            help: "take a list in place of them, as in (lambda (first \(others)) …), and call it with [b c]",
+            "rest parameters are not supported: a function takes a fixed number of arguments",
+            help: "take a list instead, as in (lambda (first \(others)) …), and pass [b c] for it",
             at: range
         )
     }
@@ -108,7 +110,7 @@ extension Lowering {
         return Expression(.define(name, value), range: range)
     }
 
-    /// The name that a definition gives, or nil after an error.
+    /// Returns the name that a definition introduces, or nil after reporting an error.
     mutating func definedName(_ node: SyntaxNode) -> String? {
         guard let name = node.symbol else {
             self.diagnostics.error(
@@ -120,14 +122,14 @@ extension Lowering {
             return nil
         }
         guard self.canBind(name, at: node.range) else { return nil }
-        // Programs without actors may call what they like `stop` or `self`.
+        // A program without actors may freely use names such as `stop` and `self`.
         if let builtin = Builtin(name: name), !builtin.isAddedAfterRelease,
             builtin.handler != .actors || !self.globals.actors.isEmpty
         {
             self.diagnostics.warning(
                 "shadowed-builtin",
-                "this definition hides the builtin \(name) in the whole file",
-                help: "choose another name unless that is meant",
+                "this definition shadows the builtin \(name) in the whole file",
+                help: "choose another name unless this is intended",
                 at: node.range
             )
         }
@@ -140,10 +142,10 @@ extension Lowering {
         if items.count > 1, let defined = items[1].symbol ?? items[1].headSymbol { self.refusedNames.insert(defined) }
         let advice =
             name == SpecialForm.define.rawValue
-            ? "use let inside a body, or letrec for a function that calls itself" : "move it out of the form around it"
+            ? "use let inside a body, or letrec for a function that calls itself" : "move it out of the enclosing form"
         return self.fail(
             "inner-definition",
-            "\(name) stands at the top level of a file only",
+            "\(name) is allowed only at the top level of a file",
             help: advice,
             at: head.range
         )
@@ -151,12 +153,12 @@ extension Lowering {
 
     // MARK: let
 
-    /// Name and value of each binding, in both shapes; nil after an error.
+    /// Returns the name and value of each binding in either syntax, or nil after reporting an error.
     private mutating func bindingPairs(
         _ node: SyntaxNode,
         of form: SpecialForm
     ) -> [(name: SyntaxNode, value: SyntaxNode)]? {
-        // Only `for` takes alternating names and values in parentheses too.
+        // Only `for` also accepts alternating names and values in parentheses.
         if let items = node.elements, node.isPattern || form == .for,
             form == .letrec ? items.first?.elements == nil : self.areAlternating(items)
         {
@@ -236,7 +238,11 @@ extension Lowering {
             let value = self.lower(pair.value, name: pair.name.symbol ?? "")
             guard let variable else { continue }
             guard case .lambda(let lambda) = value.kind else {
-                _ = self.malformed(.letrec, "letrec binds functions; \(variable.name) isn't one", at: pair.value.range)
+                _ = self.malformed(
+                    .letrec,
+                    "letrec can bind only functions, and \(variable.name) is not one",
+                    at: pair.value.range
+                )
                 continue
             }
             functions.append(FunctionBinding(variable, lambda))
@@ -279,7 +285,8 @@ extension Lowering {
             lowering.leaveScope(mark)
             for (index, level) in levels.enumerated().reversed() {
                 let isNested = index < levels.count - 1
-                // The body of a nested loop must be the next loop, so one round of an extra loop binds each part.
+                // The body of a nested loop must be the next loop, so each pattern variable is bound by a
+                // single-iteration loop.
                 if isNested {
                     for binding in level.pattern.bindings.reversed() {
                         let once = Expression(.list([binding.value]), range: binding.value.range)
