@@ -1,20 +1,22 @@
-/// A number with a unit behind it, as people write amounts: `1.5 h`, `512MiB`.
+/// A number followed by a unit, such as `1.5 h` or `512MiB`.
 struct MeasuredAmount {
-    /// Digits behind the point; more say nothing about bytes or milliseconds.
+    /// The maximum number of decimal places.
+    ///
+    /// More would be meaningless for bytes or milliseconds.
     private static let fractionDigitLimit = 9
 
     private let whole: Int64
     private let fraction: Int64
-    /// What `fraction` is divided by.
+    /// The denominator of `fraction`.
     private let scale: Int64
-    /// In small letters; empty where there is none.
+    /// The unit in lower case, or an empty string if there is none.
     let unit: String
-    /// Whether the unit is one capital letter, which some read as another unit than the small one.
+    /// Whether the unit is a single capital letter, which may denote a different unit from its lower-case form.
     let isCapital: Bool
 
-    /// Takes an amount, and the spaces around it, from the front of a text.
+    /// Consumes an amount and the spaces around it from the start of `rest`.
     ///
-    /// - Returns: Nil where the text doesn't begin with a number.
+    /// Fails if `rest` does not start with a number.
     init?(from rest: inout Substring) {
         rest = rest.drop { $0 == " " }
         guard let whole = Self.number(from: &rest) else { return nil }
@@ -33,10 +35,10 @@ struct MeasuredAmount {
         self.isCapital = unit.count == 1 && unit != self.unit
     }
 
-    /// The amount in a smaller unit.
+    /// Converts the amount to a smaller unit.
     ///
-    /// - Parameter count: How many of the smaller unit this one's unit has.
-    /// - Returns: Nil where it exceeds 64 bits; what is left of a smaller unit is dropped, and `isExact` is false.
+    /// - Parameter count: The number of smaller units in this amount's unit.
+    /// - Returns: The amount, or nil if it exceeds 64 bits. If a fraction is truncated, `isExact` is false.
     func converted(_ count: Int64) -> (amount: Int64, isExact: Bool)? {
         let parts = Int128(self.fraction) * Int128(count)
         let sum = Int128(self.whole) * Int128(count) + parts / Int128(self.scale)

@@ -1,6 +1,6 @@
-/// A number of bytes as programs and command lines write it: `512MiB`, `1.5 GiB`, `512m`, `67108864`.
+/// Parsing and formatting of byte sizes such as `512MiB`, `1.5 GiB`, `512m` and `67108864`.
 package enum MemorySize {
-    /// The least that a job can be given.
+    /// The minimum memory budget of a job.
     package static let jobMinimumBytes: Int64 = 16 << 20
 
     package static let advice =
@@ -12,7 +12,9 @@ package enum MemorySize {
         ("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10), ("B", 1),
     ]
 
-    /// A letter alone is a power of 1024 and `MB` one of 1000, as the GNU tools have it.
+    /// Returns the size of a unit in bytes.
+    ///
+    /// As in the GNU tools, a single letter is a power of 1024, and `MB` is a power of 1000.
     private static func unitBytes(_ name: String) -> Int64? {
         switch name {
         case "", "b", "byte", "bytes": 1
@@ -28,7 +30,7 @@ package enum MemorySize {
         }
     }
 
-    /// - Returns: Nil where `text` isn't a size or exceeds 64 bits.
+    /// Parses a size, or returns nil if `text` is not a size or exceeds 64 bits.
     package static func bytes(of text: String) -> Int64? {
         var rest = Substring(text)
         guard let amount = MeasuredAmount(from: &rest), rest.isEmpty, let unit = Self.unitBytes(amount.unit),
@@ -37,7 +39,7 @@ package enum MemorySize {
         return bytes.isExact || unit > 1 ? bytes.amount : nil
     }
 
-    /// The shortest exact form: `512 MiB`, `100 B`.
+    /// Formats a size in the shortest exact form, such as `512 MiB` or `100 B`.
     package static func text(of bytes: Int64) -> String {
         for unit in Self.units where bytes >= unit.bytes && bytes % unit.bytes == 0 {
             return "\(bytes / unit.bytes) \(unit.suffix)"
@@ -45,7 +47,7 @@ package enum MemorySize {
         return "\(bytes) B"
     }
 
-    /// Three digits, as people compare sizes: `512 MiB`, `6.83 MiB`, `12 B`.
+    /// Formats a size with three significant digits, such as `512 MiB`, `6.83 MiB` or `12 B`.
     package static func roundedText(of bytes: Int64) -> String {
         guard let unit = Self.units.first(where: { bytes >= $0.bytes }), unit.bytes > 1 else { return "\(bytes) B" }
         let (whole, rest) = bytes.quotientAndRemainder(dividingBy: unit.bytes)

@@ -1,32 +1,34 @@
-/// What a `define-stream-processor` does with its records.
+/// The structure of a `define-stream-processor`: its steps, keyed stages and aggregates.
 ///
-/// Its functions, fields and numbers are values of options of the ``JobForm``, under names that no program can write.
+/// Its functions, fields and numbers are stored as options of the ``JobForm``, under names that a program cannot write.
 package struct ProcessorForm: Sendable {
-    /// What happens to a record before it is grouped.
+    /// An operation that is applied to each record before grouping.
     package enum Step: String, CaseIterable, Sendable {
         case filter
         case map
         case flatMap = "flat-map"
-        /// Adds what a table has under a value of the record.
+        /// Adds the table entry for a value of the record.
         case enrich
-        /// Writes the record, or those for which a function holds, to a sink of its own, and goes on.
+        /// Copies the record to a separate sink, optionally only if a predicate holds, and passes it on.
         case side
     }
 
     /// One `:name (function …)` of `aggregate`.
     package struct Aggregate: Sendable {
-        /// Without the colon.
+        /// The output field name, without the colon.
         package let name: String
         package let function: AggregateName
 
-        /// Whether it takes a field or a function of the record; only `count` may go without.
+        /// Whether the aggregate takes a field or a function of the record.
+        ///
+        /// Only `count` may omit it.
         package let hasInput: Bool
 
-        /// The call.
+        /// The source range of the call.
         package let range: SourceRange
     }
 
-    /// A clause at which records are exchanged by key.
+    /// A clause that repartitions records by key.
     package struct Stage: Sendable {
         package enum Kind: String, CaseIterable, Sendable {
             case keyBy = "key-by"
@@ -37,22 +39,24 @@ package struct ProcessorForm: Sendable {
 
         package let kind: Kind
 
-        /// How many of ``ProcessorForm/steps`` stand before it.
+        /// The number of ``ProcessorForm/steps`` that precede the stage.
         package let stepCount: Int
         package let keyCount: Int
 
-        /// Whether the key is a list of them, also where it is only one.
+        /// Whether the key is a list, even if it has only one element.
         package let hasKeyList: Bool
         package let hasTimer: Bool
 
-        /// What a join says beside the key, which is that of its left side.
+        /// The additional settings of a join.
+        ///
+        /// The stage's own key is that of the left side.
         package var join: Join?
 
-        /// The clause.
+        /// The source range of the clause.
         package let range: SourceRange
     }
 
-    /// The sides of a `join`: parts of the union that is the source.
+    /// The two sides of a `join`, which are named parts of the source union.
     package struct Join: Sendable {
         package let left: String
         package let right: String
@@ -74,16 +78,18 @@ package struct ProcessorForm: Sendable {
 
     package let steps: [Step]
 
-    /// The keyed stages among the steps, in their order.
+    /// The keyed stages, in program order.
     package let stages: [Stage]
 
-    /// How many fields or functions records are grouped by.
+    /// The number of fields or functions that records are grouped by.
     package let keyCount: Int
 
-    /// Whether the group is a list of them, also where it is only one.
+    /// Whether the group key is a list, even if it has only one element.
     package let hasKeyList: Bool
 
-    /// At least one where it has a window; without a window what comes behind the last clause goes to the sink.
+    /// The aggregates of the window.
+    ///
+    /// If there is no window, the list is empty and the output of the last clause goes to the sink.
     package let aggregates: [Aggregate]
 
     package var hasWindow: Bool { !self.aggregates.isEmpty }
@@ -94,51 +100,53 @@ package struct ProcessorForm: Sendable {
 
     package static func stepOption(_ index: Int) -> String { "step \(index)" }
 
-    /// The table of an `enrich`, and its `:as` and `:missing`.
+    /// Returns the option name for the table of an `enrich`.
+    ///
+    /// The next two functions cover its `:as` and `:missing`.
     package static func tableOption(_ index: Int) -> String { "table \(index)" }
     package static func asOption(_ index: Int) -> String { "as \(index)" }
     package static func missingOption(_ index: Int) -> String { "missing \(index)" }
 
     static let sideNamePrefix = "side "
 
-    /// The name and the sink of a `side`.
+    /// Returns the option name that holds the name of a `side`.
     package static func sideNameOption(_ index: Int) -> String { "\(Self.sideNamePrefix)\(index)" }
     package static func sideSinkOption(_ index: Int) -> String { "side-sink \(index)" }
 
     package static func keyOption(_ index: Int) -> String { "key \(index)" }
 
-    /// What a stage is given by this name, or its function.
+    /// Returns the option name for a setting or function of a stage.
     package static func stageOption(_ index: Int, _ name: String) -> String { "stage \(index) \(name)" }
 
-    /// A key of the right side of a join.
+    /// Returns the option name for a key of the right side of a join.
     package static func rightKeyOption(_ stage: Int, _ index: Int) -> String { "stage \(stage) right key \(index)" }
 
-    /// The field or function that an aggregate is over.
+    /// Returns the option name for the input field or function of an aggregate.
     package static func inputOption(_ index: Int) -> String { "input \(index)" }
 
-    /// The number that `top` and `quantile` take.
+    /// Returns the option name for the numeric parameter of `top` or `quantile`.
     package static func parameterOption(_ index: Int) -> String { "parameter \(index)" }
 
-    /// Whether the option stems from a clause, and not from a `:name value` of the program.
+    /// Returns whether the option was generated from a clause rather than written as `:name value`.
     package static func isClause(_ option: String) -> Bool { option == Self.windowOption || option.contains(" ") }
 
-    /// Whether the option's value is a function that runs in the job and whose value counts.
+    /// Returns whether the option is a function that runs in the job and whose result is used.
     static func isFunction(_ option: String) -> Bool {
         ["step ", "key ", "input "].contains { option.hasPrefix($0) }
             || option.hasPrefix("stage ") && (option.contains(" key ") || option.hasSuffix(" \(Join.functionOption)"))
     }
 
-    /// Whether the option's value is a function that runs with the state of a key.
+    /// Returns whether the option is a function with keyed state.
     static func isStateful(_ option: String) -> Bool {
         option.hasPrefix("stage ") && (option.hasSuffix(" on-event") || option.hasSuffix(" on-timer"))
     }
 
-    /// The fields of an output record that aren't named by the program.
+    /// The fields that are added to each output record automatically.
     package static let windowFields = ["window-start", "window-end"]
 
-    /// What the fields of the group are called; nil: not known yet.
+    /// Returns the output field names of the group keys, with nil for a name that is not yet known.
     ///
-    /// A field keeps its name; a function's is `key`, with its place behind it where it isn't the only one.
+    /// A field keeps its name. A function is named `key`, followed by its position if there are several keys.
     package static func keyNames(_ keys: [Constant?]) -> [String?] {
         keys.enumerated().map { index, key in
             switch key {
@@ -165,10 +173,10 @@ package enum AggregateName: String, CaseIterable, Sendable {
     case top
     case quantile
 
-    /// The longest list that `top` keeps.
+    /// The maximum number of values that `top` keeps.
     package static let topLimit: Int64 = 10_000
 
-    /// Whether a number stands before the field.
+    /// Whether the aggregate takes a number before the field.
     package var takesParameter: Bool { self == .top || self == .quantile }
 
     package var usage: String {
@@ -181,7 +189,7 @@ package enum AggregateName: String, CaseIterable, Sendable {
         }
     }
 
-    /// What is wrong with the number; nil if nothing is.
+    /// Returns the error for an invalid numeric parameter, or nil if it is valid.
     package func problem(withParameter value: Constant) -> (message: String, help: String)? {
         switch (self, value) {
         case (.top, .integer(1...Self.topLimit)), (.quantile, .float(0...1)), (.quantile, .integer(0...1)): nil

@@ -1,15 +1,17 @@
-/// One program text: the bytes, and where its lines begin.
+/// The text of a program, with an index of its line starts.
 ///
 /// The text may be a ``ProgramBundle``. Locations then refer to the original files.
 package struct SourceFile: Sendable {
-    /// What messages call the file: a path, or `<input>`.
+    /// The file name used in messages: a path, or `<input>`.
     package let name: String
 
-    /// The text, which needn't be valid UTF-8; of a file in UTF-16 what it says in UTF-8.
+    /// The text, which may be invalid UTF-8.
+    ///
+    /// A UTF-16 file has been converted to UTF-8.
     package let bytes: [UInt8]
 
     private let lineStarts: [Int]
-    /// Empty unless the text is a bundle.
+    /// The segments of the bundle, or an empty array if the text is not a bundle.
     private let segments: [ProgramBundle.Segment]
 
     package init(name: String, bytes: [UInt8]) {
@@ -28,17 +30,17 @@ package struct SourceFile: Sendable {
         self.init(name: name, bytes: Array(text.utf8))
     }
 
-    /// The line and column of a byte offset, which is clamped to the text.
+    /// Returns the line and column of a byte offset, which is clamped to the text.
     package func location(of offset: Int) -> SourceLocation {
         let offset = min(max(offset, 0), self.bytes.count)
         let index = self.lineIndex(of: offset)
-        // A scalar has one byte that isn't a continuation byte: columns count scalars.
+        // Columns count scalars, and each scalar has exactly one byte that is not a continuation byte.
         let column = self.bytes[self.lineStarts[index]..<offset].count { $0 & 0xC0 != 0x80 } + 1
         guard let segment = self.segment(at: offset) else { return SourceLocation(line: index + 1, column: column) }
         return SourceLocation(line: segment.line + max(index - self.lineIndex(of: segment.start), 0), column: column)
     }
 
-    /// The name of the file that a byte offset came from.
+    /// Returns the name of the original file that contains a byte offset.
     package func fileName(at offset: Int) -> String {
         guard let path = self.segment(at: offset)?.path, !path.isEmpty else { return self.name }
         guard !path.hasPrefix("/"), let slash = self.name.lastIndex(of: "/") else { return path }
@@ -58,7 +60,9 @@ package struct SourceFile: Sendable {
         return "\(location.line):\(location.column)"
     }
 
-    /// The line that contains a byte offset and the line before it; bytes that aren't UTF-8 are replaced.
+    /// Returns the line that contains a byte offset and the line before it.
+    ///
+    /// Invalid UTF-8 is replaced.
     func lines(at offset: Int) -> (previous: String, current: String) {
         let index = self.lineIndex(of: offset)
         return (index > 0 ? self.line(index - 1) : "", self.line(index))
@@ -90,7 +94,9 @@ package struct SourceFile: Sendable {
     }
 }
 
-/// A line and a column, both from 1; columns count Unicode scalars.
+/// A line and a column, both starting at 1.
+///
+/// Columns count Unicode scalars.
 package struct SourceLocation: Hashable, Sendable {
     package let line: Int
     package let column: Int

@@ -4,13 +4,15 @@ package enum StoreConnector: String, CaseIterable, Sendable {
     case queue = "distributed-queue"
     case changes
 
-    /// The call that the name of an actor type stands for if it is given as a sink; no program can write it.
+    /// The call that represents an actor type used as a sink.
+    ///
+    /// A program cannot write this name.
     case actorType = "(actor type)"
 
     package var isSink: Bool { self != .changes }
     package var isSource: Bool { self == .queue || self == .changes }
 
-    /// The range of `:retain`, the bytes of changes that the store keeps for one reader, and its default.
+    /// The valid range of `:retain`, which is the number of bytes of changes that the store keeps for one reader.
     package static let retainedBytes: ClosedRange<Int64> = (1 << 20)...(1 << 30)
     package static let retainedBytesDefault: Int64 = 256 << 20
 
@@ -25,7 +27,9 @@ package enum StoreConnector: String, CaseIterable, Sendable {
 
     package static let retainProblem = "the option :retain needs a size from \"1MiB\" to \"1GiB\""
 
-    /// The message for a map that is not strongly consistent; `use` is what the job does with it.
+    /// Returns the error message for a map that is not strongly consistent.
+    ///
+    /// `use` describes how the job uses the map.
     package static func consistencyProblem(_ use: String) -> String {
         "an eventually consistent map can't be \(use), because it has no transactions and no order of changes; "
             + "use a map with :consistency 'strong"
@@ -33,7 +37,7 @@ package enum StoreConnector: String, CaseIterable, Sendable {
 }
 
 extension ConnectorCall {
-    /// Whether it names a map whose `:consistency` is not `'strong`.
+    /// Whether the call refers to a map whose `:consistency` is not `'strong`.
     package var isEventualMap: Bool {
         let consistency = self.options.first { $0.name == "consistency" }?.value.optionText
         return self.name == StoreConnector.map.rawValue && consistency ?? "strong" != "strong"

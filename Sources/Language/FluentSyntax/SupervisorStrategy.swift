@@ -1,11 +1,11 @@
-/// Who gets a first state again when an actor of a supervisor does.
+/// The policy that decides which siblings restart with their initial state when a supervised actor restarts.
 package enum SupervisorStrategy: String, CaseIterable, Sendable {
-    /// Nobody else.
+    /// No sibling restarts.
     case oneForOne = "one-for-one"
 
-    /// All that the supervisor has.
+    /// All children of the supervisor restart.
     case oneForAll = "one-for-all"
 
-    /// Those that its `:children` name behind it.
+    /// The siblings listed after the failed actor in `:children` restart.
     case restForOne = "rest-for-one"
 }

@@ -1,26 +1,26 @@
-/// One form as it was written, with its place.
+/// A parsed form with its source range.
 ///
-/// Comments aren't nodes: the formatter takes them from the text between nodes.
+/// Comments are not nodes. The formatter takes them from the text between nodes.
 package struct SyntaxNode: Sendable {
     package indirect enum Kind: Sendable {
         case `nil`
         case boolean(Bool)
         case integer(Int64)
-        /// Beyond 64 bits: its digits, behind a minus or none, without zeros in front.
+        /// An integer that exceeds 64 bits, as an optional minus sign and digits without leading zeros.
         case longInteger(String)
         case float(Double)
-        /// The value after escapes.
+        /// A string, with its escape sequences decoded.
         case string(String)
         /// The raw text between `#"` and `"`, with `\"` turned into `"`.
         case regex(String)
-        /// Without the colon.
+        /// A keyword, without the colon.
         case keyword(String)
         case symbol(String)
         /// `( … )`
         case list([SyntaxNode])
         /// `[ … ]`
         case vector([SyntaxNode])
-        /// `{ … }`: keys and values in turn, an even number.
+        /// `{ … }`, as an even number of alternating keys and values.
         case map([SyntaxNode])
         /// `'form`
         case quote(SyntaxNode)

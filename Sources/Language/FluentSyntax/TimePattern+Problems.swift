@@ -7,15 +7,17 @@ extension TimePattern {
         fileprivate var letters: String { ["yyyy", "MM", "dd", "HH", "mm", "ss", "SSS"][self.rawValue] }
     }
 
-    /// The reason why the pattern cannot be used to read times, although it can write them.
+    /// The reason why the pattern can format times but cannot parse them, if any.
     package var readingProblem: Problem? {
         self.confusedLetter ?? self.halfDayProblem ?? self.missingComponent ?? self.ambiguousWidths
     }
 
-    /// Whether the pattern has a month but no year, so that it reads dates in 1970.
+    /// Whether the pattern has a month but no year, so that parsed dates fall in 1970.
     var lacksYear: Bool { self.has(.month) && !self.has(.year) }
 
-    /// A letter in the wrong case, recognised by its neighbours: `yyyy-mm-dd`, `HH:MM` or `mm:SS`.
+    /// The problem with a pattern letter in the wrong case, as in `yyyy-mm-dd`, `HH:MM` or `mm:SS`.
+    ///
+    /// It is detected from the neighbouring fields.
     var confusedLetter: Problem? {
         let indices = self.fields.indices.filter { self.fields[$0].component != nil }
         let components = indices.map { self.fields[$0].component }
@@ -58,7 +60,7 @@ extension TimePattern {
         )
     }
 
-    /// A component that is absent between two that are present.
+    /// The problem with a pattern that skips a component between two others.
     private var missingComponent: Problem? {
         let present = Component.allCases.filter(self.has)
         for (larger, smaller) in zip(present, present.dropFirst()) where smaller.rawValue > larger.rawValue + 1 {
@@ -71,7 +73,9 @@ extension TimePattern {
         return nil
     }
 
-    /// Two numbers of variable width without a separator: with `yyyyMd`, `2024111` is in January or in November.
+    /// The problem with two variable-width numbers that have no separator.
+    ///
+    /// With `yyyyMd`, `2024111` could be in January or November.
     private var ambiguousWidths: Problem? {
         let runs = self.fields.split { !$0.isNumeric }
         guard runs.contains(where: { $0.count(where: \.hasVariableWidth) > 1 }) else { return nil }
@@ -96,7 +100,7 @@ extension TimePattern.Field {
         }
     }
 
-    /// Whether its text starts with a digit.
+    /// Whether the field's text starts with a digit.
     var isNumeric: Bool {
         switch self {
         case .year, .month, .day, .hour, .halfDayHour, .minute, .second, .fraction: true

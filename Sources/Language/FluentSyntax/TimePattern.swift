@@ -1,30 +1,37 @@
-/// A pattern of `parse-time` and `format-time`: letters for fields, other signs for themselves.
+/// A pattern for `parse-time` and `format-time`, in which letters denote fields and other characters are literal.
 ///
-/// The letters are those of Unicode's date formats, as Java, log4j and Spark have them.
+/// The letters are those of Unicode date formats, as used by Java, log4j and Spark.
 package struct TimePattern: Hashable, Sendable {
     package enum Field: Hashable, Sendable {
         case literal(UInt8)
-        /// Four digits, or the last two.
+        /// The year with four digits, or with two if `isShort` is true.
         case year(isShort: Bool)
-        /// These have two digits, or without `isPadded` as many as there are.
+        /// The month number.
+        ///
+        /// This and the following numeric fields are padded to two digits if `isPadded` is true.
         case month(isPadded: Bool)
         case day(isPadded: Bool)
         case hour(isPadded: Bool)
-        /// 1 to 12.
+        /// The hour from 1 to 12.
         case halfDayHour(isPadded: Bool)
         case minute(isPadded: Bool)
         case second(isPadded: Bool)
         /// `AM` or `PM`.
         case halfDay
-        /// So many digits of the second's fraction.
+        /// The fraction of a second, with a fixed number of digits.
         case fraction(digits: Int)
-        /// A point or a comma and the fraction after it, which is read with any number of digits, or may be absent.
+        /// A decimal point or comma and the fraction after it.
+        ///
+        /// When parsing, it is optional and may have any number of digits.
         case decimals(separator: UInt8, digits: Int)
         /// `Feb`, or `February`.
         case monthName(isFull: Bool)
         /// `Thu`, or `Thursday`.
         case weekday(isFull: Bool)
-        /// `+01` and, where `hasMinutes` or there are some, `00`; `Z` for UTC where `hasLetter`.
+        /// A UTC offset such as `+01`.
+        ///
+        /// Minutes are included if `hasMinutes` is true or they are non-zero. UTC is written as `Z` if `hasLetter` is
+        /// true.
         case offset(hasMinutes: Bool, hasColon: Bool, hasLetter: Bool)
         /// `CET`.
         case zoneAbbreviation
@@ -32,9 +39,9 @@ package struct TimePattern: Hashable, Sendable {
         case zoneName
     }
 
-    /// What is wrong with a pattern.
+    /// An error in a pattern.
     package struct Problem: Error, Hashable, Sendable {
-        /// Reads on behind the pattern: `has the letter q, which means nothing`.
+        /// The text that follows the pattern in the error message, such as `has an unclosed quote`.
         package let message: String
         package let help: String
     }
@@ -82,7 +89,7 @@ package struct TimePattern: Hashable, Sendable {
         guard let end = rest.firstIndex(of: quote) else {
             throw Problem(message: "has a quote that isn't closed", help: "write '' for one quote")
         }
-        // Two in a row are one.
+        // Two consecutive quotes denote a literal quote.
         self.fields += end == rest.startIndex ? [.literal(quote)] : rest[..<end].map { .literal($0) }
         rest = rest[(end + 1)...]
     }

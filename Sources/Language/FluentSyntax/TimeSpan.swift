@@ -1,19 +1,21 @@
-/// A span of time as programs write it: milliseconds, or a text like `"5 min"`.
+/// Parsing and formatting of durations, which programs write as milliseconds or as a string such as `"5 min"`.
 package enum TimeSpan {
-    /// 36,525 days: sums with event times stay far away from the ends of 64 bits.
+    /// The maximum duration, 36,525 days.
+    ///
+    /// Adding it to an event time cannot overflow 64 bits.
     package static let millisecondsLimit: Int64 = 36_525 * 86_400_000
 
     package static let advice = "write milliseconds, or a number and a unit, as in \(Self.examples)"
 
-    /// One for each unit.
+    /// An example of each unit.
     package static let examples = "\"250 ms\", \"30 s\", \"5 min\", \"1.5 h\", \"1 d\" or \"1 w\""
 
-    /// The units in which spans are shown.
+    /// The units in which durations are displayed.
     private static let units: [(name: String, milliseconds: Int64)] = [
         ("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1),
     ]
 
-    /// - Returns: Nil where the value isn't a span, or is one beyond ``millisecondsLimit``.
+    /// Returns a duration in milliseconds, or nil if the value is not a duration or exceeds ``millisecondsLimit``.
     package static func milliseconds(of value: Constant) -> Int64? {
         let milliseconds: Int64?
         switch value {
@@ -24,9 +26,9 @@ package enum TimeSpan {
         return milliseconds.flatMap { $0 > Self.millisecondsLimit ? nil : $0 }
     }
 
-    /// What is wrong with a value where a span is needed; nil if nothing is.
+    /// Returns the error for an invalid duration, or nil if it is valid.
     ///
-    /// It reads on behind what needs the span: `can't be shorter than 1 ms`.
+    /// The text follows the option name in the message, as in `cannot be shorter than 1 ms`.
     package static func problem(with value: Constant, atLeast minimum: Int64) -> String? {
         guard let milliseconds = Self.milliseconds(of: value) else {
             let found = value.optionText.map { "\"\($0)\"" } ?? value.foundText
@@ -38,9 +40,8 @@ package enum TimeSpan {
 
     package static let offsetAdvice = "write milliseconds, or \"5 min\" or \"-1 h\", and not the later one first"
 
-    /// Milliseconds of a span that may have a sign.
-    ///
-    /// - Returns: Nil where the value isn't one, or is further from 0 than ``millisecondsLimit``.
+    /// Returns a signed duration in milliseconds, or nil if the value is not a duration or its magnitude exceeds
+    /// ``millisecondsLimit``.
     package static func offsetMilliseconds(of value: Constant) -> Int64? {
         if case .string(let text) = value, text.first == UInt8(ascii: "-") {
             guard text.dropFirst().first != UInt8(ascii: " ") else { return nil }
@@ -49,14 +50,14 @@ package enum TimeSpan {
         return Self.milliseconds(of: value).flatMap { $0 < -Self.millisecondsLimit ? nil : $0 }
     }
 
-    /// What is wrong with a value where a span that may have a sign is needed; nil if nothing is.
+    /// Returns the error for an invalid signed duration, or nil if it is valid.
     package static func offsetProblem(with value: Constant) -> String? {
         guard Self.offsetMilliseconds(of: value) == nil else { return nil }
         let found = value.optionText.map { "\"\($0)\"" } ?? value.foundText
         return "needs a time of at most 36525 days, with or without a sign, found \(found)"
     }
 
-    /// The shortest exact form: `5 min`, `1500 ms`.
+    /// Formats a duration in the shortest exact form, such as `5 min` or `1500 ms`.
     package static func text(of milliseconds: Int64) -> String {
         let unit = Self.units.first { milliseconds != 0 && milliseconds.isMultiple(of: $0.milliseconds) }
         guard let unit else { return "\(milliseconds) ms" }
@@ -75,9 +76,9 @@ package enum TimeSpan {
         }
     }
 
-    /// Whole months, for what follows a calendar: `1 month`, `2 quarters`, `1 year`.
+    /// Returns the number of months in a calendar duration such as `1 month`, `2 quarters` or `1 year`.
     ///
-    /// - Returns: Nil for anything else, and beyond a century.
+    /// Returns nil for other values and for more than a century.
     package static func months(of value: Constant) -> Int64? {
         guard let amount = Self.amount(value) else { return nil }
         let count: Int64
@@ -93,7 +94,7 @@ package enum TimeSpan {
         return months.amount
     }
 
-    /// Whether a span is written in weeks, which begin on Monday.
+    /// Returns whether a duration is written in weeks, which start on Monday.
     package static func isInWeeks(_ value: Constant) -> Bool {
         Self.amount(value).map { Self.unitMilliseconds($0.unit) == 7 * 86_400_000 } ?? false
     }
@@ -104,14 +105,16 @@ package enum TimeSpan {
         return MeasuredAmount(from: &rest).flatMap { rest.isEmpty ? $0 : nil }
     }
 
-    /// - Returns: Nil where `text` isn't a span of whole milliseconds, such as `10s`, `1.5 h` or `1h30m`.
+    /// Parses a duration such as `10s`, `1.5 h` or `1h30m`.
+    ///
+    /// Returns nil unless it is a whole number of milliseconds.
     package static func milliseconds(ofText text: String) -> Int64? {
         var rest = Substring(text)
         var sum: Int64 = 0
         var smallest = Int64.max
         repeat {
             guard let amount = MeasuredAmount(from: &rest), let unit = Self.unitMilliseconds(amount.unit),
-                // `1M` is a month to some.
+                // Reject `1M`, because it could mean a month.
                 !(amount.isCapital && amount.unit == "m"), unit < smallest,
                 let part = amount.converted(unit), part.isExact
             else { return nil }

@@ -1,4 +1,4 @@
-/// Why the HTTP interface can't be secured as it was asked for.
+/// An error in the security configuration of the HTTP interface.
 package struct ControlAccessError: Error, CustomStringConvertible {
     let reason: String
 

@@ -6,7 +6,9 @@ import Platform
 import SecureChannels
 import Synchronization
 
-/// Asks a node over HTTP, for callers that may wait: not from an event loop or a task.
+/// A blocking HTTP client for a node.
+///
+/// It must not be used from an event loop or a task.
 package struct ControlClient: Sendable {
     package enum Method: Sendable {
         case get
@@ -28,13 +30,13 @@ package struct ControlClient: Sendable {
         package let status: Int
         package let body: [UInt8]
 
-        /// The `ETag`: a version.
+        /// The `ETag` header, which holds a version.
         package let entityTag: String?
 
-        /// For how many seconds the server wants to be left alone; nil where it doesn't say.
+        /// The `Retry-After` header in seconds, if present.
         package let retryAfter: Int64?
 
-        /// Where else to ask: `//127.0.0.1:8401/v1/data`.
+        /// The redirect target, such as `//127.0.0.1:8401/v1/data`.
         fileprivate let location: String?
 
         fileprivate var otherNode: NodeAddress? {
@@ -44,35 +46,38 @@ package struct ControlClient: Sendable {
 
     package let server: NodeAddress
 
-    /// How the connection is secured; nil: not at all.
+    /// The TLS configuration, or nil for plain HTTP.
     private let security: TLSContext?
 
-    /// Goes along as `Authorization: Bearer …`.
+    /// The token that is sent as `Authorization: Bearer …`.
     private let token: String?
 
-    /// The span that what is asked for belongs to, as W3C Trace Context writes it; nil: none.
+    /// The parent span of the requests in W3C Trace Context format, if any.
     package var traceparent: String?
 
-    /// Other nodes of the cluster, asked in their order where this one can't be reached.
+    /// The other nodes of the cluster, which are tried in order if this one is unreachable.
     package var others: [ControlClient] = []
 
-    /// What an answer may have.
+    /// The maximum size of a response body.
     private static let bodyBytesLimit = 64 << 20
 
-    /// How long a connection may take where another node can be asked.
+    /// The connect timeout that applies if there is another node to try.
     private static let connectSeconds: Int64 = 3
 
-    /// A node whose answer takes longer is asked whether it lives, and given up when that takes ``connectSeconds``.
+    /// The wait after which a slow node gets a liveness probe.
+    ///
+    /// The request is abandoned if the probe takes longer than ``connectSeconds``.
     private static let doubtMilliseconds: Int64 = 1_000
 
-    /// Whether a node that stands still is given up also where there is no other: the caller asks again.
+    /// Whether a request to an unresponsive node is abandoned even if there is no other node, because the caller
+    /// retries.
     package var isImpatient = false
 
-    /// Nodes that couldn't be reached from this process: they are asked last.
+    /// The nodes that this process has failed to reach, which are tried last.
     private static let unreachable = Mutex<Set<NodeAddress>>([])
     private static let lastAnswering = Mutex<NodeAddress?>(nil)
 
-    /// Takes what comes of a body, on an event loop.
+    /// A callback that receives each chunk of a response body, on an event loop.
     package typealias Receiver = @Sendable ([UInt8]) -> Void
 
     package init(server: NodeAddress, token: String? = nil) {
@@ -81,11 +86,9 @@ package struct ControlClient: Sendable {
         self.token = token
     }
 
-    /// Asks over TLS.
+    /// Creates a client that uses TLS, and throws if the CA certificates cannot be loaded.
     ///
-    /// `authority` is a PEM file with those that may have made the server's certificate; nil: those of the system.
-    ///
-    /// - Throws: That file can't be used.
+    /// `authority` is a PEM file of trusted CA certificates, or nil to use the system's trust store.
     package init(server: NodeAddress, token: String?, trusting authority: String?) throws(ControlAccessError) {
         self.server = server
         self.token = token
@@ -100,7 +103,7 @@ package struct ControlClient: Sendable {
 
     private var scheme: String { self.security == nil ? "http" : "https" }
 
-    /// As this one, for another node of the cluster.
+    /// Creates a client with the same settings for another node of the cluster.
     private init(_ client: ControlClient, server: NodeAddress) {
         self.server = server
         self.security = client.security
@@ -108,10 +111,10 @@ package struct ControlClient: Sendable {
         self.traceparent = client.traceparent
     }
 
-    /// Sends one request on a connection of its own, and waits for the answer, but no longer than `seconds` for each node.
+    /// Sends one request on a new connection, and waits up to `seconds` per node for the response.
     ///
-    /// `path`: With its query, as it goes over the connection. `receiver`: Gets the body of a successful answer as it comes, which
-    /// may have any length then.
+    /// `path` is the encoded path, including the query. If there is a `receiver`, the body of a successful response is
+    /// streamed to it and has no size limit.
     package func send(
         _ method: Method,
         _ path: String,
@@ -130,16 +133,16 @@ package struct ControlClient: Sendable {
             let connectSeconds = clients.count > 1 ? min(seconds, Self.connectSeconds) : seconds
             do throws(SendProblem) {
                 var request = Request(method, path, body, headers, receiver)
-                // A process that is stopped still takes connections.
+                // A suspended process still accepts connections.
                 request.checksLife = receiver == nil && (clients.count > 1 || self.isImpatient)
-                // What isn't sent again goes only to a node that has shown that it lives.
+                // Send a request that cannot be retried only to a node that is known to be alive.
                 if clients.count > 1, method != .get || receiver != nil,
                     Self.lastAnswering.withLock({ $0 }) != client.server
                 {
                     _ = try client.sendOnce(.lifeSign, connectSeconds, connectSeconds: connectSeconds)
                 }
                 var answer = try client.sendOnce(request, seconds, connectSeconds: connectSeconds)
-                // A node that has no copy of the data names one that has.
+                // A node without a replica of the data redirects to one that has it.
                 if answer.status == 307, let other = answer.otherNode {
                     let other = ControlClient(client, server: other)
                     answer = try other.sendOnce(request, seconds, connectSeconds: connectSeconds)
@@ -150,7 +153,7 @@ package struct ControlClient: Sendable {
             } catch {
                 Self.lastAnswering.withLock { $0 = nil }
                 Self.unreachable.withLock { _ = $0.insert(client.server) }
-                // What was sent may have been done.
+                // A request that was sent may have taken effect.
                 guard case .unreachable(let reason) = error else { throw .unknownOutcome }
                 problems.append("\(client.scheme)://\(client.server): \(reason)")
             }
@@ -160,7 +163,7 @@ package struct ControlClient: Sendable {
         throw .node("can't ask \(nodes); check that it runs, and name another with --server or WEIR_SERVER")
     }
 
-    /// Why there is no answer.
+    /// The reason why no response was received.
     private enum SendProblem: Error {
         case unreachable(String)
         case unknownOutcome
@@ -233,7 +236,7 @@ package struct ControlClient: Sendable {
             return try promise.futureResult.wait()
         } catch {
             promise.fail(error)
-            // What was received can't be taken back, and comes once.
+            // Do not retry a write, or a response that may already have been partly delivered to the receiver.
             if isSent, request.method != .get || receiver != nil { throw .unknownOutcome }
             throw .unreachable(Self.reason(error))
         }
@@ -248,7 +251,7 @@ extension ControlClient {
             hasCome.store(true, ordering: .releasing)
             news.signal()
         }
-        // The request's own time limit ends this.
+        // The request's own timeout ends this loop.
         while true {
             news.wait(milliseconds: Self.doubtMilliseconds)
             if hasCome.load(ordering: .acquiring) { return }
@@ -268,7 +271,7 @@ extension ControlClient {
 
 }
 
-/// Puts an answer together from its parts.
+/// A channel handler that assembles an HTTP response from its parts.
 private final class AnswerCollector: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
 

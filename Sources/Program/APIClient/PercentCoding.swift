@@ -1,6 +1,6 @@
-/// Bytes in the path of a URL: RFC 3986 §2.1.
+/// Percent-encoding of bytes in a URL path (RFC 3986 §2.1).
 package enum PercentCoding {
-    /// Nil where a `%` isn't followed by two hexadecimal digits.
+    /// Decodes a string, or returns nil if a `%` is not followed by two hexadecimal digits.
     package static func decode(_ text: some Sequence<UInt8>) -> [UInt8]? {
         var bytes: [UInt8] = []
         var iterator = text.makeIterator()
@@ -17,7 +17,7 @@ package enum PercentCoding {
         return bytes
     }
 
-    /// Letters, digits and what may stand in a path stay as they are.
+    /// Encodes bytes, leaving unreserved characters, `/` and `:` unchanged.
     package static func encode(_ bytes: [UInt8]) -> String {
         var text = ""
         for byte in bytes {

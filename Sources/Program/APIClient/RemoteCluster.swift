@@ -6,13 +6,13 @@ package import JobsCore
 package import RaftKV
 package import ProgramRuntime
 
-/// A cluster that is asked over HTTP, for programs of `weir eval`.
+/// Access to a cluster over HTTP, for programs that `weir eval` runs.
 package struct RemoteCluster: ClusterAccess {
     private var client: ControlClient
 
     package init(_ client: ControlClient) { self.client = client }
 
-    /// For requests that their callers send again.
+    /// A copy that abandons unresponsive nodes early, for requests that the caller retries.
     var impatient: RemoteCluster {
         var cluster = self
         cluster.client.isImpatient = true
@@ -21,7 +21,9 @@ package struct RemoteCluster: ClusterAccess {
 
     // MARK: Requests
 
-    /// The body of an answer; nil where there is nothing of what was asked for.
+    /// Sends a request and returns the response.
+    ///
+    /// Error statuses are thrown, except for 404, 412 and, if `acceptsConflict` is true, 409.
     func ask(
         _ method: ControlClient.Method,
         _ path: String,
@@ -65,7 +67,7 @@ package struct RemoteCluster: ClusterAccess {
     private static func encoded(_ value: some Encodable) -> [UInt8] {
         guard !(value is Nothing) else { return [] }
         let encoder = JSONEncoder()
-        // A request that is sent again is the same one only if its bytes are.
+        // A retried request is recognised only if its bytes are identical.
         encoder.outputFormatting = .sortedKeys
         guard let data = try? encoder.encode(value) else {
             preconditionFailure("texts and numbers always encode")
@@ -84,7 +86,7 @@ package struct RemoteCluster: ClusterAccess {
             electionTimeout: times?.electionTimeout,
             heartbeatInterval: times?.heartbeatInterval
         )
-        // Where the group is there with other times, it keeps them.
+        // If the group already exists with different timings, it keeps them.
         _ = try self.ask(.put, "/v1/raft/\(name)", body: Self.encoded(body), acceptsConflict: true)
     }
 
@@ -141,7 +143,9 @@ package struct RemoteCluster: ClusterAccess {
 
     // MARK: Jobs
 
-    /// The node that is asked looks by itself whether the job is a stream.
+    /// Submits a job.
+    ///
+    /// `isStream` is ignored, because the receiving node determines that itself.
     package func submit(_ program: JobSubmission, isStream: Bool) throws(ClusterError) -> String {
         var submission = SubmissionDocument(
             source: program.source,

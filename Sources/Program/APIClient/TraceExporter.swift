@@ -5,19 +5,19 @@ import Platform
 import Synchronization
 package import Telemetry
 
-/// Sends spans to a collector, by OTLP over HTTP.
+/// An exporter that sends spans to a collector by OTLP over HTTP.
 ///
-/// What OpenTelemetry's variables say of it: where it is, and what goes along as headers. Spans that it doesn't take in time are
-/// dropped: tracing never holds anything up.
+/// The endpoint and headers come from the OpenTelemetry environment variables. Spans that the collector does not accept
+/// in time are dropped, so tracing never blocks.
 ///
-/// Isolation: any thread; ``close()`` waits.
+/// Isolation: any thread; ``close()`` blocks.
 package final class TraceExporter: Sendable {
     private struct State {
         var waiting: [RecordedSpan] = []
         var droppedCount = 0
         var isClosed = false
 
-        /// What was said last of why it can't.
+        /// The most recently logged export error.
         var problem: String?
         var pause = ExportPause()
     }
@@ -30,19 +30,20 @@ package final class TraceExporter: Sendable {
     private let wakeup = Wakeup()
     private let thread = Mutex<PinnedThreads?>(nil)
 
-    /// Spans that wait, and those of one request.
+    /// The maximum number of queued spans.
     private static let waitingLimit = 16_384
     private static let requestSpansLimit = 512
 
     private static let sendSeconds: Int64 = 5
     private static let closingSeconds: Int64 = 2
 
-    /// Begins where a collector is named.
+    /// Starts an exporter if a collector is configured.
     ///
     /// - Parameters:
-    ///   - variable: Gives the value of a variable of the process.
-    ///   - log: Takes what people should know.
-    /// - Returns: Nil where none is, or what is named can't be one: nothing else fails for that.
+    ///   - variable: Returns the value of an environment variable.
+    ///   - log: Receives messages for the user.
+    /// - Returns: The exporter, or nil if no collector is configured or the configuration is invalid, which is only
+    ///   logged.
     package static func start(
         variable: (String) -> String?,
         log: @escaping @Sendable (String) -> Void
@@ -89,14 +90,16 @@ package final class TraceExporter: Sendable {
         }
     }
 
-    /// Sends what is left, once.
+    /// Makes one attempt to send the remaining spans, and stops the exporter.
     package func close() {
         self.state.withLock { $0.isClosed = true }
         self.wakeup.signal()
         self.thread.withLock { $0 = nil }
     }
 
-    /// - Returns: False at the end.
+    /// Waits, and then sends the queued spans.
+    ///
+    /// Returns false when the exporter should stop.
     private func sendSome() -> Bool {
         let (wasClosed, pause) = self.state.withLock { ($0.isClosed, $0.pause.milliseconds) }
         if !wasClosed { self.wakeup.wait(milliseconds: pause) }
@@ -108,13 +111,15 @@ package final class TraceExporter: Sendable {
             }
             guard !spans.isEmpty else { return !isClosed }
             guard self.send(spans, seconds: isClosed ? Self.closingSeconds : Self.sendSeconds) else {
-                // It may have been closed meanwhile: there is no second try then.
+                // Do not retry if the exporter has been closed in the meantime.
                 return !self.state.withLock { $0.isClosed }
             }
         }
     }
 
-    /// - Returns: False where the collector is to be left alone for now.
+    /// Sends one batch of spans.
+    ///
+    /// Returns false if the exporter should back off.
     private func send(_ spans: [RecordedSpan], seconds: Int64) -> Bool {
         let body = TraceExport(spans, service: self.service).json
         let headers = [("Content-Type", "application/json")] + self.collector.headers
@@ -125,7 +130,7 @@ package final class TraceExporter: Sendable {
             self.state.withLock { $0.pause.succeeded() }
             self.note(nil)
             return true
-        // Those for which the protocol has clients try again.
+        // OTLP defines these outcomes as retryable.
         case nil, 429, 502, 503, 504:
             self.keep(spans)
             self.state.withLock { $0.pause.failed(retryAfter: answer?.retryAfter) }
@@ -145,7 +150,7 @@ package final class TraceExporter: Sendable {
         }
     }
 
-    /// Says what is wrong once, until something else is.
+    /// Logs a problem unless it is the same as the previous one.
     private func note(_ problem: String?) {
         let (isNew, droppedCount) = self.state.withLock { state in
             defer { state.problem = problem }
@@ -161,7 +166,7 @@ package final class TraceExporter: Sendable {
     }
 }
 
-/// For how long a collector is left alone between two requests: ever longer while it takes nothing, or as it asks for itself.
+/// The delay between requests to a collector, which backs off exponentially after failures or follows `Retry-After`.
 ///
 /// Source: OTLP specification, "OTLP/HTTP Throttling".
 struct ExportPause {
@@ -173,7 +178,9 @@ struct ExportPause {
 
     mutating func succeeded() { self.milliseconds = Self.usual }
 
-    /// `retryAfter`: Seconds.
+    /// Records a failure.
+    ///
+    /// `seconds` is the value of `Retry-After`, if any.
     mutating func failed(retryAfter seconds: Int64?) {
         if let seconds, seconds > 0 {
             self.milliseconds = min(seconds, Self.longestAskedFor / 1_000) * 1_000
@@ -183,17 +190,20 @@ struct ExportPause {
     }
 }
 
-/// Where a collector takes traces.
+/// The endpoint of a trace collector.
 struct CollectorAddress {
     let server: NodeAddress
     let isSecure: Bool
     let path: String
     let headers: [(name: String, value: String)]
 
-    /// For people.
+    /// The address as shown in messages.
     let text: String
 
-    /// Source: OpenTelemetry, "Protocol Exporter" (the variables, and what is added to the path of the general one).
+    /// Reads the endpoint from the environment.
+    ///
+    /// Source: OpenTelemetry, "Protocol Exporter", which defines the variables and the path that is appended to the
+    /// general endpoint.
     init?(variable: (String) -> String?) throws(ControlAccessError) {
         let own = variable("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT")
         guard let text = own ?? variable("OTEL_EXPORTER_OTLP_ENDPOINT") else { return nil }
@@ -205,7 +215,7 @@ struct CollectorAddress {
                     "can't send traces to '\(text.contains("@") ? "…" : text)': it must be an address like http://127.0.0.1:4318, in OTEL_EXPORTER_OTLP_ENDPOINT"
             )
         }
-        // Who may send there is nobody's business.
+        // Omit any credentials in the URL.
         self.text = "\(url.scheme ?? "http")://\(host)\(url.port.map { ":\($0)" } ?? "")\(url.path())"
         self.isSecure = url.scheme == "https"
         self.server = NodeAddress(host: host, port: url.port ?? (url.scheme == "https" ? 443 : 80))

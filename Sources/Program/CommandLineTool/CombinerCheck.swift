@@ -4,14 +4,15 @@ import FluentSyntax
 import JobPlan
 import ProgramRuntime
 
-/// Tries the combiners of a program's jobs with made-up values.
+/// A check that tests the combiners of a program's jobs with random values.
 struct CombinerCheck: Sendable {
     let parameters: [ParameterDefinition]
     let seed: UInt64
 
-    /// Evaluates the definitions of a program that checks, and tries the combiner of each job.
+    /// Evaluates the definitions of a valid program, and tests the combiner of each job.
     ///
-    /// - Returns: A report for each job, and all errors: counter-examples, or why there are no jobs.
+    /// The result contains a report for each job and all errors, which are counter-examples or failures to evaluate the
+    /// jobs.
     func findings(of program: Program, console: Console) -> Findings {
         var options = RunOptions()
         for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }
@@ -39,12 +40,12 @@ struct CombinerCheck: Sendable {
         return findings
     }
 
-    /// What trying the combiners of a program showed.
+    /// The results of testing the combiners of a program.
     struct Findings: Sendable {
         var reports: [CombinerReport] = []
         var diagnostics: [Diagnostic] = []
 
-        /// Why the definitions can't be evaluated, for people.
+        /// The error message if the definitions cannot be evaluated.
         var failure: String?
     }
 
@@ -81,7 +82,7 @@ extension PlannedJob {
         return nil
     }
 
-    /// The reduce over the key and the sequence of its values.
+    /// The reduce function that takes the key and the sequence of its values.
     fileprivate var wholeReduce: Closure? {
         for case .reduce(let function) in self.optimised.operators {
             switch function {

@@ -5,9 +5,11 @@ import Foundation
 private import Glibc
 import Platform
 
-/// The whole program, from its arguments to its exit code.
+/// The entry point of the command-line tool, which turns arguments into an exit code.
 package enum CommandLineProgram {
-    /// Runs the command that the process was started with, and ends the process; programs may call `connectors` too.
+    /// Runs the command given on the command line, and exits.
+    ///
+    /// `connectors` are added to the ones that programs can use.
     package static func main(adding connectors: [any ConnectorFactory] = []) -> Never {
         ConnectorCatalog.add(connectors)
         HeapMemory.returnLargeBlocks()
@@ -19,12 +21,15 @@ package enum CommandLineProgram {
             exit(CommandStatus.refused.code)
         }
         let status = self.run(Array(CommandLine.arguments.dropFirst()), console: console)
-        // Nobody waits for a call into another system that doesn't answer, and it must find what it uses.
+        // A detached thread may be stuck in a call to an external system. Skip the exit handlers, which would destroy
+        // state that it uses.
         if DetachedThread.areAtWork { _exit(status.code) }
         exit(status.code)
     }
 
-    /// Runs one command, given by its arguments without the program's name.
+    /// Runs one command.
+    ///
+    /// `arguments` excludes the program name.
     static func run(_ arguments: [String], console: Console) -> CommandStatus {
         let status = self.perform(arguments, console: console)
         console.flush()
@@ -52,9 +57,9 @@ package enum CommandLineProgram {
         }
     }
 
-    /// The command that the arguments ask for.
+    /// Parses the arguments into a command.
     ///
-    /// `variables`: Those of the process: for a node some hold settings.
+    /// `variables` is the process environment, from which a node reads some settings.
     static func command(
         _ arguments: [String],
         variables: [String: String] = ProcessInfo.processInfo.environment
@@ -67,7 +72,7 @@ package enum CommandLineProgram {
         return try RootCommand.parseAsRoot(arguments)
     }
 
-    /// Shows what parsing the arguments threw: a request for help, or a mistake in them.
+    /// Prints the outcome of failed argument parsing, which is either help text or a usage error.
     private static func report(_ error: any Error, console: Console) -> CommandStatus {
         let text = RootCommand.fullMessage(for: error, columns: console.columnCount)
         guard RootCommand.exitCode(for: error).isSuccess else {
@@ -79,7 +84,9 @@ package enum CommandLineProgram {
         return .done
     }
 
-    /// A first argument that is neither a command nor an option; the parser would only call it unexpected.
+    /// Returns an error message if the first argument is neither a command nor an option.
+    ///
+    /// The parser would only report it as unexpected.
     private static func unknownCommand(_ arguments: [String]) -> String? {
         guard let first = arguments.first, !first.hasPrefix("-"), !RootCommand.commandNames.contains(first) else {
             return nil

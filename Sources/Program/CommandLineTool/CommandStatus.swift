@@ -1,16 +1,16 @@
-/// What the shell learns about how a command ended.
+/// The exit status of a command.
 enum CommandStatus: Hashable, Sendable {
     case done
     /// A job failed, or a file isn't formatted.
     case failed
-    /// The command line is wrong, a file can't be read, or a program doesn't check.
+    /// The command line is invalid, a file cannot be read, or a program has errors.
     case refused
-    /// It can't be known with what may be spent on it.
+    /// The outcome could not be determined within the available time or steps.
     case undecided
-    /// Ended by something from outside, with what a shell reports for it.
+    /// The command was terminated externally, with the exit code that a shell would report.
     case stopped(code: Int32)
 
-    /// What a shell reports for a process whose reader has gone away.
+    /// The exit status that a shell reports for a process killed by a broken pipe.
     static let brokenPipe = CommandStatus.stopped(code: 141)
 
     var code: Int32 {

@@ -1,5 +1,5 @@
 extension Lowering {
-    /// A call of a function value.
+    /// Lowers a call of a function value.
     mutating func lowerCall(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let function = self.lower(items[0])
         let arguments = items.dropFirst().map { self.lower($0) }
@@ -30,7 +30,7 @@ extension Lowering {
         return Expression(.call(function: function, arguments: arguments), range: range)
     }
 
-    /// How many arguments a callee takes, if the text says.
+    /// Returns the number of parameters of a callee, if it is known statically.
     func parameterCount(of callee: SyntaxNode) -> Int? {
         if let parameters = callee.lambdaParameters { return parameters.count }
         guard let name = callee.symbol else { return nil }
@@ -99,7 +99,7 @@ extension Lowering {
         return Expression(.builtin(builtin, arguments: arguments), range: range)
     }
 
-    /// Reports an order that is certainly neither `<` nor `>`, as in `(sort xs :desc)`.
+    /// Reports a sort order that is known to be neither `<` nor `>`, as in `(sort xs :desc)`.
     private mutating func checkSortOrder(of builtin: Builtin, _ arguments: [Expression]) {
         guard builtin == .sort || builtin == .sortBy, arguments.count == builtin.signature.maximumCount else { return }
         let (order, list) = (arguments[arguments.count - 2], arguments[arguments.count - 1])
@@ -118,7 +118,7 @@ extension Lowering {
         )
     }
 
-    /// Reports the name of a job where what `submit-job` gives is needed.
+    /// Reports an error if a job definition is passed instead of the result of `submit-job`.
     private mutating func checkIsSubmitted(_ value: Expression, for builtin: Builtin) {
         guard case .global(let name) = value.kind, case .job = self.globals[name]?.role else { return }
         self.diagnostics.error(
@@ -129,7 +129,7 @@ extension Lowering {
         )
     }
 
-    /// Checks the parameters of a lambda that is written as an argument of a builtin that calls it.
+    /// Checks the parameter count of a function that is passed to a higher-order builtin.
     private mutating func checkFunctionArgument(of builtin: Builtin, _ items: [SyntaxNode]) {
         let (place, expected) = builtin == .watchMap ? (2, 2) : (1, builtin.calledArgumentCount)
         guard let expected, items.count > place else { return }
@@ -148,7 +148,7 @@ extension Lowering {
 extension Builtin {
     fileprivate var takesSubmittedJob: Bool { self.handler == .jobs && self != .submitJob }
 
-    /// With how many arguments it calls the function that is its first argument.
+    /// The number of arguments that the builtin passes to its function argument, or nil if it has none.
     var calledArgumentCount: Int? {
         switch self {
         case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .clusterOnNodeJoin,
@@ -161,7 +161,7 @@ extension Builtin {
 }
 
 extension Builtin.Signature {
-    /// `2 arguments`, `1 to 3 arguments`, `at least 1 argument`.
+    /// The accepted argument count as text, such as `2 arguments`, `1 to 3 arguments` or `at least 1 argument`.
     var countText: String {
         guard let maximumCount = self.maximumCount else { return "at least \(Lowering.counted(self.minimumCount))" }
         if maximumCount == self.minimumCount {

@@ -1,6 +1,8 @@
-/// Builtins of clusters that take options, and the form that defines a Raft node.
+/// Cluster builtins that take options, and the form that defines a Raft node.
 extension Lowering {
-    /// Lowers `(cluster:join "name" :seeds ["…"])`: the options become a map behind the arguments.
+    /// Lowers a call such as `(cluster:join "name" :seeds ["…"])`.
+    ///
+    /// The options become a map after the positional arguments.
     mutating func lowerCallWithOptions(
         _ builtin: Builtin,
         _ items: [SyntaxNode],
@@ -8,7 +10,7 @@ extension Lowering {
     ) -> Expression {
         let positionalCount = (builtin.signature.maximumCount ?? 1) - 1
         let given = items.dropFirst()
-        // What stands in the place of an argument is one, also a keyword.
+        // A form in the position of a positional argument is an argument, even if it is a keyword.
         let rest = given.dropFirst(positionalCount)
         let isMapGiven = rest.count == 1 && rest.first?.keywordName == nil
         guard given.count >= positionalCount, rest.isEmpty || isMapGiven || rest.first?.keywordName != nil else {
@@ -27,7 +29,9 @@ extension Lowering {
         return Expression(.builtin(builtin, arguments: arguments + [options]), range: range)
     }
 
-    /// Lowers `(define-raft-node name :election-timeout 150 …)`: the name of the node is also that of its group.
+    /// Lowers `(define-raft-node name :election-timeout 150 …)`.
+    ///
+    /// The node name is also used as the group name.
     mutating func lowerRaftNode(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard items.count >= 2, items[1].keywordName == nil else {
             return self.malformed(.raftNode, "define-raft-node needs a name before its options", at: items[0].range)

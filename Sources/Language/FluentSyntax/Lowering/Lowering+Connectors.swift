@@ -1,7 +1,8 @@
 import CoreTypes
 
 extension Lowering {
-    /// `(distributed-files "…" :format 'csv)`: positional arguments, then options.
+    /// Lowers a connector call such as `(distributed-files "…" :format 'csv)`, which has positional arguments followed
+    /// by options.
     mutating func lowerConnector(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let name = items[0].symbol ?? ""
         if name == ConnectorName.union.rawValue { return self.lowerUnion(items, range: range) }
@@ -33,7 +34,7 @@ extension Lowering {
         return Expression(.connector(name: name, arguments: arguments, options: options), range: range)
     }
 
-    /// The positional arguments of a call, lowered, and its options as written.
+    /// Returns the lowered positional arguments of a call and its unlowered options.
     mutating func callParts(_ items: [SyntaxNode]) -> (arguments: [Expression], options: [WrittenOption]) {
         var index = 1
         var arguments: [Expression] = []
@@ -47,11 +48,13 @@ extension Lowering {
     struct WrittenOption {
         let name: String
         let value: SyntaxNode
-        /// Of the keyword.
+        /// The source range of the keyword.
         let range: SourceRange
     }
 
-    /// The `:name value` pairs of a form; duplicates and what isn't a pair are reported and left out.
+    /// Returns the `:name value` pairs of a form.
+    ///
+    /// Duplicates and malformed pairs are reported and omitted.
     mutating func optionPairs(_ items: ArraySlice<SyntaxNode>, of form: String) -> [WrittenOption] {
         var pairs: [WrittenOption] = []
         var firstPlaces: [String: SourceRange] = [:]
@@ -88,7 +91,9 @@ extension Lowering {
         return pairs
     }
 
-    /// Reports an option that a form doesn't have; without `help`, with a list of those that it has.
+    /// Reports an unknown option.
+    ///
+    /// If `help` is nil, the hint lists the valid options.
     mutating func reportUnknownOption(
         _ option: WrittenOption,
         of form: String,
@@ -101,7 +106,7 @@ extension Lowering {
         self.diagnostics.error("unknown-option", message, help: nearest + advice, at: option.range)
     }
 
-    // MARK: Values of options that have their own words
+    // MARK: Options with a fixed set of values
 
     mutating func lowerOption(_ name: String, _ value: SyntaxNode) -> Expression {
         switch name {
@@ -148,7 +153,9 @@ extension Lowering {
         return self.lowerConnector(items, range: value.range)
     }
 
-    /// One of a few words, as a quoted symbol, keyword or string; lowered to a symbol.
+    /// Lowers an option value that must be one of `words` to a symbol.
+    ///
+    /// The value may be a quoted symbol, a keyword or a string.
     private mutating func lowerWord(
         _ value: SyntaxNode,
         of option: String,
@@ -178,7 +185,7 @@ extension Lowering {
         return Expression(.constant(.symbol(word)), range: value.range)
     }
 
-    /// Reports a value that is known not to be a source, or not to be a sink.
+    /// Reports a value that is known not to be a valid source or sink for `role`.
     mutating func checkConnector(
         _ value: Expression,
         isAllowed: (ConnectorName) -> Bool,
@@ -193,7 +200,7 @@ extension Lowering {
         let found: String
         switch value.kind {
         case .connector(let name, _, _):
-            // Of these only their declarations say what they are for.
+            // Added connectors are checked against their declarations instead.
             if self.addedConnectors.contains(name) { return }
             if let connector = ConnectorName(rawValue: name), isAllowed(connector) { return }
             found = name

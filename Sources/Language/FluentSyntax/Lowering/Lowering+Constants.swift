@@ -24,7 +24,7 @@ extension Lowering {
         return Expression(.constant(.map(constants)), range: range)
     }
 
-    /// Quoted data.
+    /// Converts quoted data to a constant.
     mutating func constant(_ node: SyntaxNode) -> Constant {
         switch node.kind {
         case .nil: return .nil
@@ -53,7 +53,7 @@ extension Lowering {
         return entries
     }
 
-    /// Reports a key that a literal has twice.
+    /// Records a key of a map literal, and reports an error if it is a duplicate.
     private mutating func noteKey(_ key: Constant, seen: inout Set<Constant>, at range: SourceRange) {
         guard !seen.insert(key.asComparedKey).inserted else { return }
         self.diagnostics.error(
@@ -66,14 +66,16 @@ extension Lowering {
 }
 
 extension Expression {
-    /// The value, if it is written out.
+    /// The value of the expression, if it is a constant.
     var constant: Constant? {
         if case .constant(let constant) = self.kind { constant } else { nil }
     }
 }
 
 extension Constant {
-    /// Functions can't be, which is an error when the map is built.
+    /// Whether the constant can be a map key.
+    ///
+    /// A function cannot, which causes an error when the map is built.
     fileprivate var canBeKey: Bool {
         switch self {
         case .builtin, .function, .connector: false
@@ -83,7 +85,7 @@ extension Constant {
         }
     }
 
-    /// As it is stored as a map key: integral floats are integers, `-0.0` is 0.
+    /// The constant as it is stored in a map key, with integral floats converted to integers and `-0.0` to 0.
     var asKey: Constant {
         switch self {
         case .float(let value): Int64(exactly: value).map { .integer($0) } ?? self
@@ -96,7 +98,7 @@ extension Constant {
         }
     }
 
-    /// Two constants have equal ones if `=` takes them for equal.
+    /// A normalised form that is equal for two constants if `=` considers them equal.
     var asComparedKey: Constant {
         switch self {
         case .float, .nil, .boolean, .integer, .longInteger, .string, .symbol, .regex, .builtin, .function, .connector:

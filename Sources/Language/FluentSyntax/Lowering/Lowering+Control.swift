@@ -67,7 +67,9 @@ extension Lowering {
         }
     }
 
-    /// One clause; its condition is nil when it always holds, its body is nil when the condition is the result.
+    /// Lowers one `cond` clause.
+    ///
+    /// The condition is nil if it is always true, and the body is nil if the value of the condition is the result.
     private mutating func lowerCondClause(
         _ item: SyntaxNode
     ) -> (condition: Expression?, body: Expression?, range: SourceRange)? {
@@ -145,14 +147,17 @@ extension Lowering {
 
     // MARK: Threading
 
-    /// `(-> x (f a) g)`: `(g (f x a))`; `->>` puts the value last.
+    /// Lowers `(-> x (f a) g)` to `(g (f x a))`.
+    ///
+    /// `->>` passes the value as the last argument instead.
     mutating func lowerThread(_ form: SpecialForm, _ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard items.count >= 2 else {
             return self.malformed(form, "\(form.rawValue) needs a value to begin with", at: range)
         }
         var value = items[1]
         for (index, step) in items.dropFirst(2).enumerated() {
-            // Checked before the nested tree is built: walking one that is too deep would exhaust the stack.
+            // Check the depth before building the nested tree, because traversing too deep a tree would overflow the
+            // stack.
             guard self.canNest(index + 1) else { return self.failNesting(in: range) }
             let whole = SourceRange(start: items[1].range.start, end: step.range.end)
             guard step.lambdaParameters == nil else {
@@ -182,7 +187,7 @@ extension Lowering {
 }
 
 extension SyntaxNode {
-    /// The symbol that a list begins with.
+    /// The first element of a list, if it is a symbol.
     var headSymbol: String? {
         guard case .list(let items) = self.kind else { return nil }
         return items.first?.symbol

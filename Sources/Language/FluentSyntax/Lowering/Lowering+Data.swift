@@ -1,4 +1,4 @@
-/// Exact data: what names them, and transactions.
+/// Forms that refer to data in the transactional store, and transactions.
 extension Lowering {
     /// Lowers `(distributed-map "name" :consistency 'strong)`.
     mutating func lowerDataForm(_ form: DataForm, _ items: [SyntaxNode], range: SourceRange) -> Expression {
@@ -55,7 +55,7 @@ extension Lowering {
         for option in self.optionPairs(items[1..<(items.count - 1)], of: name) {
             let value = self.lower(option.value)
             switch option.name {
-            // Whoever leads the log coordinates all of them.
+            // The option is ignored, because the leader of the log coordinates all transactions.
             case "coordinator": break
             case "timeout":
                 timeout = value
@@ -80,7 +80,7 @@ extension Lowering {
 // MARK: Locks
 
 extension Lowering {
-    /// Lowers `(with-lock l body…)`: the lock is taken, and given back whatever comes of the body.
+    /// Lowers `(with-lock l body…)`, which acquires the lock and releases it even if the body fails.
     mutating func lowerWithLock(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard items.count > 2 else {
             for item in items.dropFirst() { _ = self.lower(item) }
@@ -107,9 +107,11 @@ extension Lowering {
 }
 
 extension Builtin {
-    /// Whether it evaluates something again and again until it counts: there is no function that stands for it.
+    /// Whether the builtin retries a function until its transaction commits.
+    ///
+    /// Such a builtin cannot be used as a function value.
     var repeatsCode: Bool { self == .updateEntry || self == .transaction }
 
-    /// Which argument that is; nil for others.
+    /// The index of the argument that is retried, or nil if the builtin does not retry.
     var repeatedArgument: Int? { self.repeatsCode ? (self == .updateEntry ? 2 : 1) : nil }
 }

@@ -5,7 +5,7 @@ extension Lowering {
         var warnsWhenUnused = true
         /// The bindings of the parts, in the order of their evaluation.
         fileprivate(set) var bindings: [Binding] = []
-        /// The names that have been bound, none of which may occur again.
+        /// The names bound so far, which must not be bound again.
         var names: Set<String> = []
 
         func wrapping(_ body: Expression) -> Expression {
@@ -134,7 +134,7 @@ extension Lowering {
 }
 
 extension SyntaxNode {
-    /// Whether it destructures a value when it is the target of a binding.
+    /// Whether the node destructures a value when it is the target of a binding.
     var isPattern: Bool {
         switch self.kind {
         case .vector, .map: true
@@ -142,7 +142,7 @@ extension SyntaxNode {
         }
     }
 
-    /// An upper bound on the number of bindings that it adds as a pattern.
+    /// An upper bound on the number of bindings that the node adds as a pattern.
     var partCount: Int {
         switch self.kind {
         case .vector(let items), .map(let items): items.reduce(items.count) { $0 + $1.partCount }
@@ -150,7 +150,7 @@ extension SyntaxNode {
         }
     }
 
-    /// Whether it is a name, or a pattern that consists of names.
+    /// Whether the node is a name, or a pattern that consists of names.
     fileprivate var isBindable: Bool {
         switch self.kind {
         case .symbol: true

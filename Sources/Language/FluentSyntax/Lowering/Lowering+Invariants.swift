@@ -1,4 +1,4 @@
-/// `define-invariant`: what holds at all times, for simulations of a program.
+/// `define-invariant`, which declares a condition that must always hold in simulations of a program.
 extension Lowering {
     mutating func lowerInvariant(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard items.count == 3 else {

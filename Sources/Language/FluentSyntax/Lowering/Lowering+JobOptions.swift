@@ -1,11 +1,11 @@
 import CoreTypes
 
 extension Lowering {
-    /// What a function of a job is called with.
+    /// The signature that a job function must have.
     struct FunctionShape {
         let counts: ClosedRange<Int>
         let usage: String
-        /// Whether a keyword may stand for the function that reads this field.
+        /// Whether a keyword is accepted as shorthand for a function that reads that field.
         var allowsField = false
 
         static let map = Self(counts: 1...2, usage: "(lambda (record) …) or (lambda (key record) …)")
@@ -63,9 +63,9 @@ extension Lowering {
         self.diagnostics.error("option-type", "\(label) needs \(needs), found \(found.typeName)", at: range)
     }
 
-    // MARK: Functions of jobs
+    // MARK: Job functions
 
-    /// Reports a value that is known not to be such a function.
+    /// Reports a value that is known not to be a function of the given shape.
     mutating func checkJobFunction(_ label: String, _ value: Expression, _ shape: FunctionShape) {
         switch value.kind {
         case .constant(.builtin(let builtin)):
@@ -124,7 +124,7 @@ extension Lowering {
         )
     }
 
-    /// A combiner's result must be able to stand for the values it was made of.
+    /// Reports a builtin that cannot be a combiner because its result cannot replace its input values.
     private mutating func checkCombiner(_ value: Expression) {
         guard case .constant(.builtin(let builtin)) = value.kind else { return }
         let reason: String

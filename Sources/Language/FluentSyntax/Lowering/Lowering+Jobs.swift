@@ -1,5 +1,5 @@
 extension Lowering {
-    /// Lowers `(define-mapreduce name :input … …)` and its relatives.
+    /// Lowers `(define-mapreduce name :input … …)` and the other job definitions.
     mutating func lowerJob(
         _ form: DefiningForm,
         _ kind: JobForm.Kind,
@@ -52,7 +52,7 @@ extension Lowering {
 
     private mutating func reportMissingOptions(_ written: [WrittenOption], name: SyntaxNode, of kind: JobForm.Kind) {
         let missing = kind.requiredOptions.filter { required in
-            // A misspelt option was reported as that.
+            // Do not report an option as missing if it has already been reported as misspelt.
             !written.contains { option in
                 if option.name == required { return true }
                 guard !kind.optionNames.contains(option.name) else { return false }
@@ -69,7 +69,7 @@ extension Lowering {
         )
     }
 
-    /// The options in a row: `:a, :b and :c`.
+    /// Formats option names as a list, such as `:a, :b and :c`.
     private static func listed(_ options: [String]) -> String {
         let names = options.map { ":" + $0 }
         let others = names.dropLast().joined(separator: ", ")
@@ -83,7 +83,9 @@ extension Lowering {
         }
     }
 
-    /// Parameters of job functions are given by the engine: not using one is no slip.
+    /// Lowers a job function.
+    ///
+    /// Unused parameters cause no warning, because the engine dictates the parameter list.
     mutating func lowerJobFunction(_ value: SyntaxNode) -> Expression {
         guard case .list(let items) = value.kind, let parameters = value.lambdaParameters
         else { return self.lower(value) }

@@ -3,7 +3,7 @@ extension Lowering {
 
     /// Lowers `(join (:left KEY) (:right KEY) :from SPAN :to SPAN F)`.
     ///
-    /// - Returns: Nil after an error.
+    /// Returns nil after an error.
     mutating func lowerJoin(
         _ clause: SyntaxNode,
         at place: (stage: Int, step: Int),
@@ -58,7 +58,7 @@ extension Lowering {
         let range: SourceRange
     }
 
-    /// Lowers `(:orders :id)`.
+    /// Lowers one side of a join, such as `(:orders :id)`.
     private mutating func lowerSide(
         _ node: SyntaxNode,
         named optionName: (Int) -> String,
@@ -71,7 +71,7 @@ extension Lowering {
         return JoinSide(name: name, keyCount: keys.names.count, hasKeyList: keys.isList, range: parts[0].range)
     }
 
-    /// Whether the sides are those of the source, as far as that is known.
+    /// Checks that the two sides are compatible and, if the source is known statically, that they match its parts.
     private mutating func checkSides(_ left: JoinSide, _ right: JoinSide, _ source: Expression?) -> Bool {
         if left.name == right.name {
             self.diagnostics.error(
@@ -116,11 +116,11 @@ extension Lowering {
         return false
     }
 
-    // MARK: What follows
+    // MARK: Options and function
 
-    /// Lowers the options and the function.
+    /// Lowers the options and the function of a join.
     ///
-    /// - Returns: Whether there is a function; nil after an error.
+    /// Returns whether there is a function, or nil after an error.
     private mutating func lowerJoinRest(
         _ items: ArraySlice<SyntaxNode>,
         of clause: SyntaxNode,
@@ -195,7 +195,9 @@ extension Lowering.FunctionShape {
 }
 
 extension Expression {
-    /// What a source calls its parts, empty for those without a name; nil where that isn't known before it is evaluated.
+    /// The names of the parts of a source, with an empty string for each unnamed part.
+    ///
+    /// The value is nil if they are not known statically.
     fileprivate var unionNames: [String]? {
         guard case .connector(let name, let arguments, let options) = self.kind else { return nil }
         guard name == ConnectorName.union.rawValue else { return [""] }

@@ -1,5 +1,5 @@
 extension Lowering {
-    /// Lowers `( … )`: a form, a call, or something that can't be called.
+    /// Lowers a parenthesised list as a special form or a call, and reports an error if its head is not callable.
     mutating func lowerList(_ items: [SyntaxNode], range: SourceRange, name: String) -> Expression {
         guard let head = items.first else { return Expression(.constant(.list([])), range: range) }
         switch head.kind {
@@ -23,7 +23,7 @@ extension Lowering {
         name: String
     ) -> Expression {
         if self.scope.contains(word) {
-            // Where `state` is the state of an actor, it is no function; in others it is asked for like this.
+            // If `state` is bound to the actor's state, `(state)` reads the variable instead of calling it.
             let isState = items.count == 1 && self.actorState == self.scope.local(word)?.variable
             return isState ? self.lowerName(word, range: range) : self.lowerCall(items, range: range)
         }
@@ -34,7 +34,7 @@ extension Lowering {
         }
         if let global = self.globals[word] {
             guard case .unavailable = global.role else { return self.lowerCall(items, range: range) }
-            // Its definition has been reported already.
+            // An error has already been reported for the definition.
             self.noteUses(in: items.dropFirst())
             return Expression(.constant(.nil), range: range)
         }
@@ -49,7 +49,7 @@ extension Lowering {
     }
 
     private mutating func lowerUnknownCall(_ word: String, _ items: [SyntaxNode], range: SourceRange) -> Expression {
-        // What stands in a form that defines or binds names means nothing without it.
+        // Do not lower the contents of an unknown binding form, because the names that it binds would be undefined.
         let definesNames = word.hasPrefix("define-") || Self.bindingFormsElsewhere.contains(word)
         if definesNames { self.noteUses(in: items.dropFirst()) }
         let unknown = self.failUnknown(word, at: items[0].range)
@@ -59,12 +59,12 @@ extension Lowering {
         return unknown
     }
 
-    /// Forms of other languages that name functions and values.
+    /// The forms that define functions and values in other Lisps.
     static let bindingFormsElsewhere: Set<String> = [
         "def", "defn", "defn-", "defun", "defmacro", "defvar", "defparameter", "let*", "loop", "setq",
     ]
 
-    /// Counts the names in forms that aren't lowered as used.
+    /// Marks the names in forms that are not lowered as used.
     private mutating func noteUses(in nodes: ArraySlice<SyntaxNode>) {
         for node in nodes {
             switch node.kind {

@@ -1,5 +1,5 @@
 extension Lowering {
-    /// A clause is compared with so many clauses before it, to find out whether it can be reached.
+    /// The maximum number of earlier clauses that the reachability check compares a clause with.
     private static let comparedClauseLimit = 256
 
     mutating func lowerMatch(_ items: [SyntaxNode], range: SourceRange) -> Expression {
@@ -14,7 +14,7 @@ extension Lowering {
     enum MatchForm: String {
         case match
 
-        /// Its patterns are those of messages.
+        /// A form whose patterns match actor messages.
         case receive
 
         fileprivate var clause: String { self == .match ? "(pattern result)" : "((name argument…) body…)" }
@@ -186,9 +186,9 @@ extension Lowering {
 }
 
 extension Pattern {
-    /// Everything that `other` takes, this takes too.
+    /// Returns whether this pattern matches every value that `other` matches.
     ///
-    /// A false answer proves nothing: guards aren't looked into.
+    /// The check is conservative, because guards are not analysed.
     func covers(_ other: Pattern) -> Bool {
         if case .guarded(let inner, _) = other { return self.covers(inner) }
         switch (self, other) {

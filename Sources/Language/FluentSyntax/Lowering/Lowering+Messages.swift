@@ -1,14 +1,18 @@
-/// Messages of actors: `(increment 5)` in `(! counter (increment 5))` is data, although it looks like a call.
+/// Actor messages.
+///
+/// In `(! counter (increment 5))`, `(increment 5)` is data, although it looks like a call.
 extension Lowering {
-    /// What stands where a message does.
+    /// The interpretation of the form in the message position.
     private enum Sent {
         /// An expression whose value is sent.
         case value
 
-        /// The name of a message, and its arguments.
+        /// A message with this name, possibly with arguments.
         case message(String)
 
-        /// Also the name of a function: a message for an actor, and a value where it is an answer.
+        /// A name of both a message and a function.
+        ///
+        /// The form is a message if sent to an actor, and is evaluated if sent as a reply.
         case either(String)
     }
 
@@ -45,7 +49,7 @@ extension Lowering {
         }
     }
 
-    /// A name with arguments is a list; without parentheses it is a symbol.
+    /// Builds a message, which is a list of the name and the arguments, or a symbol if it has no parentheses.
     private static func message(_ name: String, _ arguments: [Expression]?, at range: SourceRange) -> Expression {
         guard let arguments else { return Expression(.constant(.symbol(name)), range: range) }
         let constants = arguments.compactMap(\.constant)
@@ -55,7 +59,7 @@ extension Lowering {
         return Expression(.list([Expression(.constant(.symbol(name)), range: range)] + arguments), range: range)
     }
 
-    // MARK: Reading
+    // MARK: Interpretation
 
     private mutating func reading(of node: SyntaxNode, asks: Bool) -> Sent {
         if let name = node.symbol {
@@ -81,7 +85,7 @@ extension Lowering {
         }
     }
 
-    /// Whether a function with this name can take so many arguments; nil: there is no such function.
+    /// Returns whether the function `name` accepts `count` arguments, or nil if there is no such function.
     private func canCall(_ name: String, _ count: Int) -> Bool? {
         if let local = self.scope.local(name) { return local.parameterCount.map { $0 == count } ?? true }
         switch self.globals[name]?.role {
@@ -101,9 +105,11 @@ extension Lowering {
         }
     }
 
-    /// Whether a builtin's name is a message at the head of one, as it was before the builtin was added.
+    /// Returns whether the name of a builtin denotes a message at the head of a message form, as it did before the
+    /// builtin was added.
     ///
-    /// The releases refused the names of the specification there, so those may be called like any other builtin.
+    /// Earlier releases rejected the names from the specification in that position, so those can be called like any
+    /// other builtin.
     private func isMessageName(_ builtin: Builtin) -> Bool {
         guard builtin.isAddedAfterRelease else { return false }
         return !Self.namesOfSpecification.contains(builtin.name)
@@ -114,11 +120,14 @@ extension Lowering {
         "remote-call", "discover-service", "with-circuit-breaker", "increment!", "decrement!", "get-value", "add!",
     ]
 
-    /// Warns of a message that looks like a slip: actors of other programs may take it.
+    /// Warns about a message that is probably a mistake.
+    ///
+    /// It is not an error, because actors of other programs may accept it.
     private mutating func checkMessage(_ name: String, _ count: Int, asks: Bool, at range: SourceRange) {
         let messages = self.globals.actors.messages
         guard let counts = messages[name] else {
-            // A released program had no services, and has a reason to send a message called `response`.
+            // A program written for an earlier release has no services, and may legitimately send a message called
+            // `response`.
             if let builtin = Builtin(name: name), builtin.isAddedAfterRelease,
                 builtin.handler == .http || builtin.handler == .pure || self.globals.definesServices
             {
@@ -147,10 +156,11 @@ extension Lowering {
         )
     }
 
-    // MARK: Names of messages that are functions too
+    // MARK: Message names that are also functions
 
-    /// Lowers `(! target (get m k))` where actors take `(get m k)`: to an actor it is that message, and an answer is what the
-    /// function gives.
+    /// Lowers `(! target (get m k))` if an actor handles `(get m k)`.
+    ///
+    /// An actor receives the message, and a reply address receives the result of the call.
     private mutating func lowerEither(
         _ name: String,
         _ message: SyntaxNode,
@@ -177,7 +187,7 @@ extension Lowering {
         for (index, argument) in message.arguments.enumerated() {
             let value = self.lower(argument)
             if value.constant != nil {
-                // It is lowered again, and must not be reported again.
+                // The argument is lowered a second time, so avoid reporting its error twice.
                 let isRefused = self.diagnostics.hasError(in: argument.range)
                 parts.append(isRefused ? SyntaxNode(.nil, range: argument.range) : argument)
                 arguments.append(value)
@@ -202,7 +212,7 @@ extension Lowering {
         return Expression(.let(bindings, body: Expression(choice, range: range)), range: range)
     }
 
-    /// Whether what a message goes to is where an answer goes.
+    /// Returns an expression that tests whether `target` is a reply address.
     private static func isAnswer(_ target: Expression) -> Expression {
         let range = target.range
         let key = Expression(.constant(.keyword("reply")), range: range)
@@ -214,7 +224,9 @@ extension Lowering {
 
     // MARK: Patterns
 
-    /// The pattern of a clause of `receive`: a name that is quoted is a message without arguments.
+    /// Converts the pattern of a `receive` clause.
+    ///
+    /// A quoted name matches a message without arguments.
     mutating func messagePattern(_ pattern: Pattern, at range: SourceRange) -> Pattern? {
         switch pattern {
         case .constant(.symbol(let name)), .constant(.keyword(let name)): return .message(head: name, [])
@@ -232,7 +244,7 @@ extension Lowering {
         }
     }
 
-    /// Reports a clause like `(get …)` that is meant for one message, and would take all.
+    /// Reports a clause such as `(get …)` that is meant for one message but would match all messages.
     mutating func refusesName(_ parts: [SyntaxNode]) -> Bool {
         guard let name = parts[0].symbol, !name.hasPrefix("_"), name != "else",
             !parts.dropFirst().contains(where: { $0.mentions(name) })
@@ -250,7 +262,9 @@ extension Lowering {
 
     private static let spawnUsage = "(spawn-actor type [key] :node \"name\" :state value)"
 
-    /// Lowers `(spawn-actor type key :node n :state s)`: the key is nil where there is none, the options are a map.
+    /// Lowers `(spawn-actor type key :node n :state s)`.
+    ///
+    /// The key defaults to nil, and the options become a map.
     mutating func lowerSpawn(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let (arguments, written) = self.callParts(items)
         guard (1...2).contains(arguments.count) else {
@@ -267,7 +281,7 @@ extension Lowering {
         return Expression(.builtin(.spawnActor, arguments: [arguments[0], key, options]), range: range)
     }
 
-    /// Reports a type that the program doesn't define, and a key that it doesn't take or lacks.
+    /// Reports an undefined actor type, an unexpected key or a missing key.
     mutating func checkActor(_ type: Expression, hasKey: Bool, for builtin: Builtin) {
         guard let name = type.constant?.optionText, !self.diagnostics.hasError(in: type.range) else { return }
         let placements = self.globals.actors.placements
@@ -298,13 +312,13 @@ extension SyntaxNode {
         if case .list = self.kind { true } else { false }
     }
 
-    /// What stands behind the head of a list.
+    /// The elements of a list after its head.
     fileprivate var arguments: ArraySlice<SyntaxNode> {
         guard case .list(let items) = self.kind else { return [] }
         return items.dropFirst()
     }
 
-    /// Whether a name stands anywhere in it, but in quoted data.
+    /// Returns whether `name` occurs anywhere in the node, except in quoted data.
     fileprivate func mentions(_ name: String) -> Bool {
         switch self.kind {
         case .symbol(let word): word == name

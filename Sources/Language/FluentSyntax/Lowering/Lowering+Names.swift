@@ -1,14 +1,14 @@
 extension Lowering {
-    /// Lowers a name that stands for its value.
+    /// Lowers a reference to a name.
     mutating func lowerName(_ name: String, range: SourceRange) -> Expression {
         if let local = self.scope.resolve(name) { return Expression(.variable(local.variable), range: range) }
         if let value = self.statefulValue(name, range: range) { return value }
         if let global = self.globals[name] {
             switch global.role {
             case .function, .value, .job: return Expression(.global(name), range: range)
-            // Its name is all that others need of it, and can be sent.
+            // An actor type is represented by its name, which can be sent in messages.
             case .actor: return Expression(.constant(.symbol(name)), range: range)
-            // Its definition was refused already.
+            // An error has already been reported for the definition.
             case .unavailable: return Expression(.constant(.nil), range: range)
             }
         }
@@ -92,7 +92,7 @@ extension Lowering {
         return "did you mean \(nearest)?"
     }
 
-    /// Names that people bring along, and what they are called here.
+    /// Hints for names that users may know from other languages.
     private static let otherLanguages = [
         "def": "use define",
         "defn": "use (define (name a b) body…)",
@@ -127,7 +127,9 @@ extension Lowering {
         "recur": "call the function by its name: a tail call of itself takes no stack",
     ]
 
-    /// Binds a name that a form introduces, or reports why it can't be; nil then.
+    /// Binds a name that a form introduces.
+    ///
+    /// Reports an error and returns nil if it cannot be bound.
     mutating func bind(
         _ node: SyntaxNode,
         what: String,
@@ -152,7 +154,7 @@ extension Lowering {
         )
     }
 
-    /// Names of forms can't be bound.
+    /// Returns whether `name` can be bound, and reports an error if it is the name of a special form.
     mutating func canBind(_ name: String, at range: SourceRange) -> Bool {
         guard SpecialForm.isForm(name) || SpecialForm.form(containing: name) != nil else { return true }
         self.diagnostics.error(
@@ -166,7 +168,7 @@ extension Lowering {
 }
 
 extension SyntaxNode {
-    /// What it is, for messages.
+    /// A description of the node for error messages.
     var description: String {
         switch self.kind {
         case .nil: "nil"

@@ -8,7 +8,9 @@ struct ProcessorParts {
         self.clauses = clauses
     }
 
-    /// A keyword takes what follows it along; lists besides are clauses.
+    /// Splits the items into options and clauses.
+    ///
+    /// A keyword and the item after it form an option, and any other list is a clause.
     init(_ items: ArraySlice<SyntaxNode>) {
         self.init(options: [], clauses: [])
         var index = items.startIndex
@@ -31,10 +33,10 @@ extension Lowering {
     /// Lowers the steps and the window of a processor into options.
     ///
     /// - Parameters:
-    ///   - clauses: What stands between and behind the options.
+    ///   - clauses: The forms between and after the options.
     ///   - items: The whole form.
-    ///   - options: Gets an option for each function, field and number.
-    /// - Returns: Nil after an error.
+    ///   - options: Receives an option for each function, field and number.
+    /// - Returns: The processor, or nil after an error.
     mutating func lowerClauses(
         _ clauses: [SyntaxNode],
         of items: [SyntaxNode],
@@ -181,7 +183,7 @@ extension Lowering {
         return nil
     }
 
-    /// One field or function, or several in brackets.
+    /// Lowers a key, which is one field or function, or several in brackets.
     mutating func lowerKeys(
         _ node: SyntaxNode,
         of form: String,
@@ -211,7 +213,7 @@ extension Lowering {
         }
     }
 
-    /// Whether it is known to be a function, and so no field.
+    /// Returns whether `value` is known to be a function rather than a field.
     private func isFunction(_ value: Expression) -> Bool {
         switch value.kind {
         case .lambda: return true

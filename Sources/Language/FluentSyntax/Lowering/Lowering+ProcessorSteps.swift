@@ -66,7 +66,7 @@ extension Lowering {
         options.append(JobForm.Option(name: ProcessorForm.stepOption(index), value: value))
     }
 
-    /// Reports what in `:sides {:name SINK}` is known to be no sink.
+    /// Reports the values in `:sides {:name SINK}` that are known not to be sinks.
     mutating func checkSides(_ value: Expression) {
         guard case .map(let entries) = value.kind else { return }
         for entry in entries {

@@ -73,7 +73,7 @@ extension Lowering {
         return self.definedName(items[1])
     }
 
-    /// A call of `builtin` whose options are captured by one closure (``ServiceOption/closureKey(of:)``).
+    /// Builds a call of `builtin` whose options are captured by one closure (``ServiceOption/closureKey(of:)``).
     private mutating func definition(
         _ builtin: Builtin,
         called name: String,
@@ -246,7 +246,8 @@ extension Lowering {
 
     // MARK: Circuit breakers
 
-    /// Lowers `(with-circuit-breaker breaker body…)`: the breaker issues a permit, and learns how the body ended.
+    /// Lowers `(with-circuit-breaker breaker body…)`, which acquires a permit and reports the outcome of the body to
+    /// the breaker.
     mutating func lowerWithCircuitBreaker(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let builtin = Builtin.withCircuitBreaker
         guard items.count > 2 else {

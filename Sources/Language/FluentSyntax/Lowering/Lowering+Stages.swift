@@ -3,9 +3,9 @@ extension Lowering {
     static let processUsage =
         "(process KEY [:ttl \"30 d\"] (on-event (lambda (event) …)) [(on-timer (lambda (time) …))])"
 
-    /// Lowers a clause at which records are exchanged by key.
+    /// Lowers a clause that repartitions records by key.
     ///
-    /// - Returns: Nil after an error.
+    /// Returns nil after an error.
     mutating func lowerStage(
         _ kind: ProcessorForm.Stage.Kind,
         _ clause: SyntaxNode,
@@ -80,7 +80,7 @@ extension Lowering {
         return written.map(\.name)
     }
 
-    /// Lowers `(on-event F)` or `(on-timer F)` and returns which of them it is.
+    /// Lowers `(on-event F)` or `(on-timer F)` and returns the name of the clause.
     private mutating func lowerStateful(
         _ clause: SyntaxNode,
         of kind: ProcessorForm.Stage.Kind,
@@ -109,7 +109,9 @@ extension Lowering {
         return name
     }
 
-    /// `state` and `key` where a function runs with the state of a key, and the `key` of an actor.
+    /// Resolves `state` and `key` in a function with keyed state, and `key` in an actor.
+    ///
+    /// Returns nil for other names and contexts.
     func statefulValue(_ name: String, range: SourceRange) -> Expression? {
         guard self.isStateful || self.isInActor, let builtin = Builtin(name: name),
             builtin == .groupKey || builtin == .state && self.isStateful
@@ -117,7 +119,9 @@ extension Lowering {
         return Expression(.builtin(builtin, arguments: []), range: range)
     }
 
-    /// `(emit record)` in such a function: the record goes on as it is.
+    /// Lowers `(emit record)` in a function with keyed state.
+    ///
+    /// The record is passed on unchanged.
     mutating func passing(_ arguments: [Expression], range: SourceRange) -> Expression {
         guard arguments.count == 1 else {
             return self.fail(

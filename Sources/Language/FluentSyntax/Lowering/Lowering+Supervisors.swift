@@ -1,8 +1,8 @@
-/// `define-supervisor`: a definition like that of an actor, with a function that judges failures in the place of `receive`.
+/// `define-supervisor`, which resembles an actor definition but has a failure handler instead of `receive`.
 extension Lowering {
     private static let supervisorOptionNames = ["strategy", "max-restarts", "within", "children", "supervisor"]
 
-    /// More restarts than these aren't counted.
+    /// The largest allowed value of `:max-restarts`.
     private static let restartsLimit: Int64 = 1_000
 
     mutating func lowerSupervisor(_ items: [SyntaxNode], range: SourceRange) -> Expression {
@@ -57,7 +57,7 @@ extension Lowering {
         return nil
     }
 
-    /// Lowers `(on-failure (lambda (actor error) …))`; nil where there is none.
+    /// Lowers `(on-failure (lambda (actor error) …))`, or returns nil if there is no such clause.
     private mutating func lowerOnFailure(_ clauses: [SyntaxNode]) -> Expression? {
         var function: Expression?
         for clause in clauses {
@@ -78,7 +78,7 @@ extension Lowering {
 
     // MARK: Names
 
-    /// The value of `:supervisor`: a name, above its definition as well.
+    /// Lowers the value of `:supervisor`, which may name a supervisor that is defined later in the program.
     mutating func supervisorName(_ option: WrittenOption) -> Constant? {
         let supervisors = self.globals.actors.supervisors
         if let name = option.value.symbol ?? option.value.word, supervisors.contains(name) {
@@ -102,7 +102,7 @@ extension Lowering {
         return .list(names.map { .string(Array($0.utf8)) })
     }
 
-    /// Reports where it isn't clear who supervises an actor or a supervisor.
+    /// Reports an actor or supervisor whose own supervisor is ambiguous.
     mutating func checkSupervision(of name: String, at range: SourceRange) {
         guard let problem = self.globals.actors.supervisionProblem(of: name) else { return }
         let help = "name each in the :children of one supervisor, or that one in its :supervisor"

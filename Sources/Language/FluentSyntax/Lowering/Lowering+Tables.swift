@@ -3,7 +3,7 @@ import CoreTypes
 extension Lowering {
     private static let tableOptions = ["key", "memory"]
 
-    /// Lowers `(table SOURCE :key :field)`: the records of a source by one of their fields.
+    /// Lowers `(table SOURCE :key :field)`, which indexes the records of a source by a field.
     mutating func lowerTable(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let (arguments, written) = self.callParts(items)
         let options = written.map { JobForm.Option(name: $0.name, value: self.lower($0.value)) }

@@ -1,6 +1,8 @@
 /// The builtins that take a time zone.
 extension Lowering {
-    /// Lowers their arguments; `:zone "Europe/Berlin"` becomes the last one.
+    /// Lowers the arguments of a time builtin.
+    ///
+    /// The option `:zone "Europe/Berlin"` becomes the last argument.
     mutating func timeArguments(_ builtin: Builtin, _ items: [SyntaxNode]) -> [Expression] {
         let optional = items.dropFirst(1 + builtin.signature.minimumCount)
         guard let start = optional.firstIndex(where: { $0.keywordName != nil }) else {
@@ -51,6 +53,6 @@ extension Lowering {
 }
 
 extension Builtin {
-    /// Whether its last, optional argument is a time zone.
+    /// Whether the builtin takes a time zone as its last, optional argument.
     package var takesZone: Bool { [.parseTime, .formatTime, .addTime, .truncateTime].contains(self) }
 }

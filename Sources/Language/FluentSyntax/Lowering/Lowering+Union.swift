@@ -1,7 +1,7 @@
 import CoreTypes
 
 extension Lowering {
-    /// Lowers `(union SOURCE… :name SOURCE…)`: sources, those with a name behind those without.
+    /// Lowers `(union SOURCE… :name SOURCE…)`, in which named sources follow unnamed ones.
     mutating func lowerUnion(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let (arguments, written) = self.callParts(items)
         let options = written.map { JobForm.Option(name: $0.name, value: self.lower($0.value)) }

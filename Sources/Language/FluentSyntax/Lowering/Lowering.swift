@@ -1,27 +1,33 @@
-/// Turns checked-as-it-goes forms into expressions: resolves names, expands what is only another way of writing,
-/// and reports everything that is wrong.
+/// The pass that converts syntax nodes to expressions.
 ///
-/// After an error it goes on with a constant in the form's place, so that one slip is one message.
+/// It resolves names, expands syntactic sugar and reports all errors.
+///
+/// After an error it substitutes a constant for the form and continues, so that one mistake produces one message.
 struct Lowering {
-    /// How deeply expressions may nest, counting the levels that `cond`, `->` and several-binding `for`s add.
+    /// The maximum nesting depth of expressions, including the levels added by `cond`, `->` and `for` with several
+    /// bindings.
     static let depthLimit = 1_000
 
     let source: SourceFile
     let globals: GlobalTable
     var diagnostics = DiagnosticList()
     var scope = Scope()
-    /// Names whose definition was refused: using them isn't another error.
+    /// The names whose definitions were rejected.
+    ///
+    /// Using them does not cause further errors.
     var refusedNames: Set<String> = []
-    /// The `let` names whose values are being lowered: those values can't see them.
+    /// The `let` names whose values are being lowered, and which are not yet in scope.
     var namesBeingBound: [String] = []
-    /// Whether a function is being lowered that runs with the state of a key.
+    /// Whether a function with keyed state is being lowered.
     var isStateful = false
     /// Whether a part of an actor's definition is being lowered.
     var isInActor = false
-    /// What `state` is in the clauses of a `receive`.
+    /// The variable that `state` refers to in the clauses of a `receive`.
     var actorState: Variable?
     var connectorCalls = ConnectorCalls()
-    /// Sources and sinks that the language itself doesn't name; a name that it has stays what it is.
+    /// The names of sources and sinks that are not built in.
+    ///
+    /// Built-in names take precedence.
     var addedConnectors: Set<String> = []
     private var depth = 0
     private let patternProblem: ((String) -> String?)?
@@ -60,12 +66,14 @@ struct Lowering {
         return defining.definition.lower(&self, items, form.range)
     }
 
-    /// The defining form with this name, unless the program defines the name itself.
+    /// Returns the defining form with this name, unless the program defines the name itself.
     func definingForm(_ name: String) -> DefiningForm? {
         DefiningForm(rawValue: name).flatMap { $0.isReserved || self.globals[name] == nil ? $0 : nil }
     }
 
-    /// Lowers a form; a function among them is called `name` in messages.
+    /// Lowers a form.
+    ///
+    /// If it is a function, `name` identifies it in messages.
     mutating func lower(_ node: SyntaxNode, name: String = "") -> Expression {
         self.nested(1, in: node.range) { lowering in
             switch node.kind {
@@ -98,7 +106,7 @@ struct Lowering {
         return .regex(pattern)
     }
 
-    /// Runs `body` so many levels deeper, unless that is too deep.
+    /// Runs `body` with the nesting depth increased by `levels`, or reports an error if that exceeds the limit.
     mutating func nested(
         _ levels: Int,
         in range: SourceRange,
@@ -121,7 +129,9 @@ struct Lowering {
         )
     }
 
-    /// Lowers several body forms; none is an error that names the form.
+    /// Lowers the forms of a body.
+    ///
+    /// An empty body is an error that names `form`.
     mutating func lowerBody(_ forms: ArraySlice<SyntaxNode>, of form: String, range: SourceRange) -> Expression {
         guard let first = forms.first, let last = forms.last else {
             return self.fail("malformed-form", "\(form) needs a body", help: self.usage(of: form), at: range)
@@ -131,9 +141,9 @@ struct Lowering {
         return Expression(.sequence(lowered), range: SourceRange(start: first.range.start, end: last.range.end))
     }
 
-    // MARK: Reports
+    // MARK: Diagnostics
 
-    /// Reports an error and stands in for the form.
+    /// Reports an error and returns a placeholder for the form.
     mutating func fail(
         _ code: String,
         _ message: String,
@@ -156,7 +166,7 @@ struct Lowering {
         SpecialForm.usage(of: form).map { "write \($0)" } ?? ""
     }
 
-    /// Ends bindings, with a warning for each that nothing used.
+    /// Removes the bindings made since `mark`, and warns about the unused ones.
     mutating func leaveScope(_ mark: Int) {
         for local in self.scope.leave(mark) {
             let name = local.variable.name

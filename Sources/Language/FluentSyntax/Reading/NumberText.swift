@@ -1,15 +1,15 @@
-/// Numbers as programs write them: `-42`, `60_000`, `6.02e23`.
+/// The parser of numeric literals such as `-42`, `60_000` and `6.02e23`.
 enum NumberText {
     enum Parsed: Equatable {
         case integer(Int64)
-        /// Beyond 64 bits: a minus or none, and digits without zeros in front.
+        /// An integer that exceeds 64 bits, as an optional minus sign and digits without leading zeros.
         case longInteger(String)
         case float(Double)
         case outOfRange
         case malformed(advice: String)
     }
 
-    /// Parses a word that begins with a digit, or with a minus and a digit.
+    /// Parses a word that starts with a digit, or with a minus sign and a digit.
     static func parse(_ word: String) -> Parsed {
         let bytes = Array(word.utf8)
         var index = bytes.first == UInt8(ascii: "-") ? 1 : 0

@@ -1,12 +1,13 @@
-/// The text of a program, however its author's editor saved it.
+/// Handling of the text encodings in which editors save programs.
 enum ProgramText {
-    /// The length of the UTF-8 byte order mark at the start of a text, or 0.
+    /// Returns the length of the UTF-8 byte order mark at the start of `bytes`, or 0 if there is none.
     static func markLength(of bytes: [UInt8]) -> Int { bytes.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0 }
 
-    /// The bytes as UTF-8 where they are UTF-16, which Notepad and PowerShell write; any others as they are, and those too
-    /// that aren't valid.
+    /// Converts UTF-16, which Notepad and PowerShell write, to UTF-8.
     ///
-    /// UTF-16 is known by its mark, or by an ASCII character at the beginning, of which one byte is zero.
+    /// Other input, including invalid UTF-16, is returned unchanged.
+    ///
+    /// UTF-16 is detected by its byte order mark, or by a leading ASCII character, one of whose bytes is zero.
     static func utf8(_ bytes: [UInt8]) -> [UInt8] {
         guard bytes.count >= 2, bytes.count.isMultiple(of: 2) else { return bytes }
         let isBigEndian: Bool

@@ -1,17 +1,20 @@
-/// What reading one file gave.
+/// The result of parsing one file.
 package struct ReadResult: Sendable {
     /// The top-level forms, in order.
     ///
-    /// Also with errors: what could be made of the text. A malformed atom is stood in for by one of its kind.
+    /// After errors, these are the forms that could be recovered. A malformed atom is replaced by a placeholder of the
+    /// same kind.
     package let forms: [SyntaxNode]
 
-    /// By position.
+    /// The diagnostics, sorted by position.
     package let diagnostics: [Diagnostic]
 
-    /// Each from its `;` to the end of the line, which isn't part of it; in order.
+    /// The ranges of the comments in order, each from its `;` up to but excluding the line ending.
     package let comments: [SourceRange]
 
-    /// Brackets match and strings end: the forms are those that were meant, though atoms may be malformed.
+    /// Whether all brackets match and all strings are terminated.
+    ///
+    /// If so, the structure is reliable, although atoms may be malformed.
     package let isBalanced: Bool
 
     package var hasErrors: Bool { self.diagnostics.contains { $0.severity == .error } }

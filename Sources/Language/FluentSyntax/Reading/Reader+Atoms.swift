@@ -1,5 +1,7 @@
 extension Reader {
-    /// Reads what isn't a bracket; nil after an error that leaves nothing to stand in.
+    /// Reads an atom.
+    ///
+    /// Returns nil after an error for which there is no placeholder.
     mutating func readAtom() -> SyntaxNode? {
         let byte = self.bytes[self.position]
         switch byte {
@@ -14,7 +16,7 @@ extension Reader {
         }
     }
 
-    /// `#t`, `#f`, and `#"` of a regular expression.
+    /// Reads `#t`, `#f`, or a regular expression that starts with `#"`.
     private mutating func readHash() -> SyntaxNode? {
         if self.peek(1) == UInt8(ascii: "\"") { return self.readRegex() }
         let start = self.position
@@ -67,7 +69,7 @@ extension Reader {
     private mutating func skipUnexpected() -> SyntaxNode? {
         let start = self.position
         guard let length = UTF8Scan.scalarLength(in: self.bytes, at: start) else {
-            // It was reported with the other bytes that aren't UTF-8.
+            // The byte has already been reported as invalid UTF-8.
             self.position += 1
             return nil
         }
@@ -126,7 +128,7 @@ extension Reader {
         }
     }
 
-    /// Takes the bytes that can go on a symbol.
+    /// Consumes the bytes that can continue a symbol.
     private mutating func takeWord() -> String {
         let start = self.position
         while let byte = self.peek(), TextByte.continuesSymbol(byte) { self.position += 1 }
@@ -135,10 +137,12 @@ extension Reader {
 
     // MARK: Encoding
 
-    /// No text has one byte in so many that is zero.
+    /// A file is treated as binary if more than one in this many bytes is zero.
     private static let zeroShare = 16
 
-    /// Says once of a file with many zero bytes that it is no text: each of them would be a message otherwise.
+    /// Reports a file with many zero bytes as binary, to avoid one error per byte.
+    ///
+    /// Returns whether it did so.
     mutating func reportsBinary() -> Bool {
         guard let zero = self.bytes.firstIndex(of: 0),
             self.bytes.count(where: { $0 == 0 }) > self.bytes.count / Self.zeroShare
@@ -152,7 +156,9 @@ extension Reader {
         return true
     }
 
-    /// In a file of another encoding each letter beyond ASCII isn't UTF-8: the first places say it all.
+    /// The maximum number of encoding errors to report.
+    ///
+    /// In a file with another encoding, every non-ASCII character would be one.
     private static let shownInvalidCount = 3
 
     mutating func reportInvalidEncoding() {

@@ -18,7 +18,9 @@ extension Reader {
         )
     }
 
-    /// Reads `#"…"`: a backslash keeps its partner, so that `\\` before the closing quote ends the text.
+    /// Reads `#"…"`.
+    ///
+    /// A backslash is consumed with the next byte, so the quote after `\\` closes the literal.
     mutating func readRegex() -> SyntaxNode {
         let start = self.position
         var text: [UInt8] = []

@@ -1,11 +1,13 @@
-/// Turns the bytes of a program into forms.
+/// The parser that converts the bytes of a program to forms.
 ///
-/// It goes on after an error and collects them all. It keeps its own stack, so that nesting costs memory and no
-/// stack; forms nested deeper than ``nestingLimit`` are an error and left out, so that trees can be walked recursively.
+/// It continues after an error and collects all diagnostics. It uses an explicit stack instead of recursion. Forms
+/// nested deeper than ``nestingLimit`` are reported and omitted, so that later passes can walk the tree recursively.
 ///
 /// Source: docs/language/values.md, Reading.
 package struct Reader {
-    /// Inclusive; quotes count as a level.
+    /// The maximum nesting depth, inclusive.
+    ///
+    /// A quote counts as one level.
     package static let nestingLimit = 512
 
     package static func read(_ source: SourceFile) -> ReadResult {
@@ -38,13 +40,15 @@ package struct Reader {
     private var comments: [SourceRange] = []
     private var frames = [Frame(opening: .program, start: 0)]
     private var openCounts = [Int](repeating: 0, count: Opening.allCases.count)
-    /// Closing brackets that will be left over because of a mismatch that was reported already.
+    /// The number of surplus closing brackets to ignore, because the mismatch that causes them has been reported.
     private var excusedCloserCount = 0
     private var exceededNesting = false
     private var isInUnterminatedText = false
     /// The first sign of a missing bracket inside the open top-level form.
     private var suspicion: Suspicion?
-    /// Where the line begins that ``column(of:)`` was asked for last, and how far it looked.
+    /// The start of the line that ``column(of:)`` last examined.
+    ///
+    /// `scannedEnd` is the offset up to which it has scanned.
     private var lineStart = 0
     private var scannedEnd = 0
 
@@ -115,7 +119,7 @@ package struct Reader {
         }
         guard top.opening != opening else { return self.finishFrame(end: closer.end) }
         self.reportMismatch(top, opening, at: closer)
-        // Without a partner further out it was meant for the innermost bracket.
+        // If no enclosing bracket matches, assume that it was meant to close the innermost one.
         guard self.openCounts[opening.rawValue] > 0 else { return self.finishFrame(end: closer.end) }
         while let top = self.frames.last, top.opening != opening {
             if top.opening != .quote { self.excusedCloserCount += 1 }
@@ -149,7 +153,7 @@ package struct Reader {
         )
     }
 
-    /// Ends the innermost frame and hands its form to the one around it.
+    /// Closes the innermost frame and appends its form to the enclosing frame.
     private mutating func finishFrame(end: Int) {
         guard self.frames.count > 1, let frame = self.frames.popLast() else { return }
         self.openCounts[frame.opening.rawValue] -= 1
@@ -167,7 +171,9 @@ package struct Reader {
         }
     }
 
-    /// The entries of a map literal: without the last key if it has no value, which is an error.
+    /// Returns the entries of a map literal.
+    ///
+    /// A final key without a value is reported and dropped.
     private mutating func paired(_ children: [SyntaxNode], in range: SourceRange) -> [SyntaxNode] {
         guard let last = children.last, !children.count.isMultiple(of: 2) else { return children }
         if self.isBalanced {
@@ -181,7 +187,7 @@ package struct Reader {
         return Array(children.dropLast())
     }
 
-    /// Adds a form to the innermost open one, finishing the quotes before it.
+    /// Appends a form to the innermost open bracket, after applying any pending quotes.
     private mutating func append(_ form: SyntaxNode?) {
         var form = form
         while let top = self.frames.last, top.opening == .quote {
@@ -209,7 +215,7 @@ package struct Reader {
         }
     }
 
-    /// Reports what is open at the end, as one error, and closes it.
+    /// Reports the brackets that are open at the end of the file as one error, and closes them.
     private mutating func closeAtEnd() {
         if !self.isInUnterminatedText { self.dropUnfinishedQuotes(before: "the end of the file") }
         guard let innermost = self.frames.last, self.frames.count > 1 else { return }
@@ -236,7 +242,7 @@ package struct Reader {
         )
     }
 
-    /// Points at the bracket that isn't closed where the author's indentation says that it was meant to be.
+    /// Reports the bracket that the indentation suggests is unclosed.
     private mutating func reportUnclosed(_ suspicion: Suspicion, _ innermost: Frame) {
         let bracket = suspicion.opening.text
         let isOpen = self.frames.contains { $0.start == suspicion.start && $0.opening != .program }
@@ -251,11 +257,12 @@ package struct Reader {
 
     // MARK: Indentation
 
-    /// Takes down the first form that begins a line, and no further right than the line does in which the bracket was
-    /// opened that it is in: that bracket was meant to be closed.
+    /// Uses indentation to guess which bracket is unclosed.
     ///
-    /// Until there is one, the first that isn't further right than the bracket itself: it says so where forms are indented
-    /// below what they belong to, and nothing where each level is indented by as much.
+    /// The evidence is the first form that starts a line and is indented no further than the line on which its
+    /// enclosing bracket was opened. Until one is found, the first form that is no further right than the bracket
+    /// itself is kept as weak evidence. That is significant if arguments are aligned with their form, but not if each
+    /// level has a fixed indent.
     private mutating func noteIndentation(of byte: UInt8) {
         guard self.suspicion?.isVague != false, self.frames.count > 1, let top = self.frames.last,
             top.opening != .quote
@@ -268,12 +275,14 @@ package struct Reader {
         self.suspicion = Suspicion(opening: top.opening, start: top.start, place: self.position, isVague: isVague)
     }
 
-    /// Of the line that ``column(of:)`` was asked about last.
+    /// The indentation of the line that ``column(of:)`` last examined.
     private var indentation: Int {
         self.bytes[self.lineStart...].prefix { $0 == TextByte.space || $0 == TextByte.tab }.count
     }
 
-    /// In bytes; positions must not go back.
+    /// Returns the column of `offset` in bytes.
+    ///
+    /// Offsets must not decrease between calls.
     private mutating func column(of offset: Int) -> Int {
         while self.scannedEnd < offset {
             if self.bytes[self.scannedEnd] == TextByte.newline { self.lineStart = self.scannedEnd + 1 }
@@ -293,13 +302,15 @@ package struct Reader {
         return index < self.bytes.count ? self.bytes[index] : nil
     }
 
-    /// `line:column`, for messages.
+    /// Returns `line:column` for use in messages.
     func place(_ offset: Int) -> String {
         let location = self.source.location(of: offset)
         return "\(location.line):\(location.column)"
     }
 
-    /// Notes that a text wasn't closed: it swallowed the rest, so that open brackets say nothing any more.
+    /// Records an unterminated string or regular expression.
+    ///
+    /// It consumed the rest of the file, so open brackets are not reported.
     mutating func noteUnterminatedText() {
         self.isInUnterminatedText = true
         self.isBalanced = false
@@ -313,21 +324,21 @@ extension Reader {
         let start: Int
         var column = 0
 
-        /// Of the line that it is in.
+        /// The indentation of the line that contains the bracket.
         var indentation = 0
         var children: [SyntaxNode] = []
-        /// Beyond the nesting limit.
+        /// Whether the form is omitted because it exceeds the nesting limit.
         var isLeftOut = false
     }
 
-    /// A bracket that seems not to be closed, since a form that begins a line isn't further right.
+    /// A bracket that is probably unclosed, because a form inside it starts a line and is not indented further.
     private struct Suspicion {
         let opening: Opening
         let start: Int
-        /// Of that form.
+        /// The offset of that form.
         let place: Int
 
-        /// Whether the style of the program decides what it says.
+        /// Whether the evidence is weak because it depends on the indentation style.
         let isVague: Bool
     }
 

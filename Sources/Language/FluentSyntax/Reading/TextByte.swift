@@ -1,4 +1,4 @@
-/// Bytes with a meaning in program text.
+/// Classification of the bytes in program text.
 enum TextByte {
     static let space = UInt8(ascii: " ")
     static let tab = UInt8(ascii: "\t")
@@ -19,14 +19,14 @@ enum TextByte {
         self.isDigit(byte) || (byte | 0x20 >= UInt8(ascii: "a") && byte | 0x20 <= UInt8(ascii: "f"))
     }
 
-    /// What a symbol may begin with.
+    /// Returns whether `byte` can start a symbol.
     static func beginsSymbol(_ byte: UInt8) -> Bool {
         let lowered = byte | 0x20
         if lowered >= UInt8(ascii: "a"), lowered <= UInt8(ascii: "z") { return true }
         return self.isSymbolPunctuation(byte)
     }
 
-    /// What a symbol, keyword or number goes on with.
+    /// Returns whether `byte` can continue a symbol, keyword or number.
     static func continuesSymbol(_ byte: UInt8) -> Bool {
         self.beginsSymbol(byte) || self.isDigit(byte) || byte == UInt8(ascii: ":") || byte == UInt8(ascii: "'")
     }

@@ -1,8 +1,8 @@
-/// Tells UTF-8 from what only looks like it.
+/// UTF-8 validation.
 ///
 /// Source: The Unicode Standard, table 3-7.
 enum UTF8Scan {
-    /// The length of the well-formed scalar that begins at `index`, or nil.
+    /// Returns the length of the well-formed scalar that starts at `index`, or nil if there is none.
     static func scalarLength(in bytes: [UInt8], at index: Int) -> Int? {
         let lead = bytes[index]
         if lead < 0x80 { return 1 }
@@ -12,7 +12,7 @@ enum UTF8Scan {
         return length
     }
 
-    /// The ranges that aren't UTF-8, adjacent ones joined.
+    /// Returns the ranges of invalid UTF-8, with adjacent ranges merged.
     static func invalidRanges(in bytes: [UInt8]) -> [SourceRange] {
         var ranges: [SourceRange] = []
         var index = 0
@@ -32,7 +32,7 @@ enum UTF8Scan {
         return ranges
     }
 
-    /// How many bytes a scalar with this first byte has, and what the second one may be.
+    /// Returns the length of a scalar with this lead byte, and the valid range of its second byte.
     private static func shape(lead: UInt8) -> (length: Int, second: ClosedRange<UInt8>)? {
         switch lead {
         case 0xC2...0xDF: (2, 0x80...0xBF)

@@ -45,7 +45,9 @@ package struct RoutePattern: Hashable, Sendable {
         self.segments = segments
     }
 
-    /// The segments without the names of parameters: two patterns of one shape match the same paths.
+    /// The segments without parameter names.
+    ///
+    /// Two patterns with the same shape match the same paths.
     package var shape: [Segment] {
         self.segments.map { if case .parameter = $0 { .parameter("") } else { $0 } }
     }

@@ -39,16 +39,16 @@ package enum ServiceOption: String, Sendable {
     static let ofConsumer: [Self] = [.concurrency, .timeout]
     static let ofCircuitBreaker: [Self] = [.failureThreshold, .successThreshold, .timeout, .halfOpenAfter]
 
-    /// The key under which a definition passes all its options, captured by one closure.
+    /// Returns the key under which a definition passes all its options, captured by one closure.
     ///
-    /// A closure travels with the globals that it uses, so all functions of a definition share one copy of them.
+    /// A closure is serialised with the globals that it uses, so all functions of a definition share one copy of them.
     package static func closureKey(of builtin: Builtin) -> String { " " + builtin.name }
 
     private static let longestMilliseconds: Int64 = 366 * 86_400_000
 
-    /// The value of a numeric option in milliseconds, bytes or units; nil if it is invalid.
+    /// Returns the value of a numeric option in milliseconds, bytes or units, or nil if it is invalid.
     package func number(in value: Constant) -> Int64? {
-        // Parameters of the command line are strings.
+        // Command-line parameters are strings.
         let integer: Int64? =
             if case .integer(let number) = value { number } else { value.optionText.flatMap { Int64($0) } }
         let (number, range): (Int64?, ClosedRange<Int64>) =
@@ -65,7 +65,7 @@ package enum ServiceOption: String, Sendable {
         return number.flatMap { range.contains($0) ? $0 : nil }
     }
 
-    /// The message for an invalid value; nil if the value is valid.
+    /// Returns the error message for an invalid value, or nil if the value is valid.
     package func problem(with value: Constant) -> String? {
         guard let expected = self.expectation(unmetBy: value) else { return nil }
         return "the option :\(self.rawValue) needs \(expected), found \(value.foundText)"

@@ -1,14 +1,20 @@
-/// How separated values are written, as far as a program says it.
+/// The CSV settings that a program specifies.
 ///
-/// What it doesn't say is told by the beginning of each file that is read.
+/// Unspecified settings are detected from the start of each input file.
 package struct CSVDialect: Hashable, Sendable {
-    /// Whether a line names the fields; records are maps then, and lists otherwise.
+    /// Whether a header line names the fields.
+    ///
+    /// If so, records are maps; otherwise they are lists.
     package var hasHeader: Bool
 
-    /// One ASCII character that is neither the quote nor a line's end; nil: as the file has it, in output a comma.
+    /// The separator, an ASCII character other than the quote or a line ending.
+    ///
+    /// If nil, it is detected on input and is a comma on output.
     package var separator: UInt8?
 
-    /// What stands before a quote inside of quotes where that isn't doubled; the quote itself: nothing does.
+    /// The character that escapes a quote inside a quoted field.
+    ///
+    /// The quote itself means that quotes are escaped only by doubling.
     package var escape: UInt8?
 
     /// Whether quotes can enclose fields; nil means that they can, with a warning if that looks wrong.
@@ -17,10 +23,10 @@ package struct CSVDialect: Hashable, Sendable {
     /// Whether written text that a spreadsheet would evaluate gets a leading apostrophe; nil means no, with a warning.
     package var escapesFormulas: Bool?
 
-    /// Lines above the table.
+    /// The number of lines to skip before the table.
     package var skippedLines: Int?
 
-    /// What lines begin with that are left out.
+    /// The character that starts a comment line.
     package var comment: UInt8?
 
     /// Whether fields may be missing at the end of a record.
@@ -28,16 +34,20 @@ package struct CSVDialect: Hashable, Sendable {
 
     package var types = CSVTypes.text
 
-    /// What stands before the fraction of a number where columns have types: a point or a comma; nil: as the file has it.
+    /// The decimal separator in typed columns, which is a point or a comma.
+    ///
+    /// If nil, it is detected from the file.
     package var decimal: UInt8?
 
-    /// Columns that a program reads without saying what stands for them where they aren't there.
+    /// The columns that the program reads without giving a default value.
     package var requiredNames: [String] = []
 
-    /// What the first line of output calls the columns; nil: as they are emitted.
+    /// The column names for the output header.
+    ///
+    /// If nil, the emitted names are used.
     package var names: [String]?
 
-    /// What the program calls what it emits.
+    /// The column names derived from the program's `emit` call.
     package var emittedNames: EmittedNames?
 
     package static let quote = UInt8(ascii: "\"")
@@ -46,7 +56,7 @@ package struct CSVDialect: Hashable, Sendable {
     /// The highest column number that a name such as `column5` may have.
     private static let positionLimit = 65_536
 
-    /// The index of the column that a name such as `column5` stands for in a table without a header.
+    /// Returns the column index for a name such as `column5` in a table without a header.
     package static func position(named name: String) -> Int? {
         guard name.hasPrefix("column"), let number = Int(name.dropFirst("column".count)) else { return nil }
         return (1...Self.positionLimit).contains(number) && name == "column\(number)" ? number - 1 : nil
@@ -58,13 +68,13 @@ package struct CSVDialect: Hashable, Sendable {
     }
 }
 
-/// What the fields of a table are.
+/// The types of the columns of a CSV file.
 package enum CSVTypes: Hashable, Sendable {
-    /// Text, all of them.
+    /// All columns are text.
     case text
-    /// Inferred from the cells of all files of the source.
+    /// Types are inferred from the cells of all files of the source.
     case inferred
-    /// By the names of their columns; all others are text.
+    /// Types are given by column name, and all other columns are text.
     case named([String: CSVCellType])
 }
 

@@ -1,7 +1,10 @@
 import FluentSyntax
 
 extension Closure {
-    /// A function that only calls a builtin, with as few parameters as both allow; nil where none fits.
+    /// Creates a function that only calls a builtin, with the fewest parameters that both the builtin and
+    /// `parameterCounts` allow.
+    ///
+    /// Fails if there is no such count.
     init?(calling builtin: Builtin, parameterCounts: ClosedRange<Int>, range: SourceRange) {
         let signature = builtin.signature
         let fitting = parameterCounts.first { count in

@@ -1,18 +1,20 @@
 import FluentSyntax
 
-/// What a program calls the keys and values that it emits: the names of columns.
+/// The output column names derived from the keys and values that a program emits.
 ///
-/// | emitted                              | its name                                     |
+/// | emitted expression                   | column name                                  |
 /// | ------------------------------------ | -------------------------------------------- |
-/// | a variable, a field of a record      | that of the variable or field                |
+/// | a variable, a field of a record      | the name of the variable or field            |
 /// | `(sum …)`                            | `total`                                      |
-/// | `(count …)` and other aggregates     | that of the function                         |
-/// | `[a b]`                              | a column for each, named as they are         |
+/// | `(count …)` and other aggregates     | the name of the function                     |
+/// | `[a b]`                              | one column per element, by these rules       |
 /// | anything else                        | `key`, `value`                               |
 package struct EmittedNames: Hashable, Sendable {
     package let key: String?
 
-    /// One for a value, or for each element of a list; nil where one of them has none.
+    /// The name of the value, or of each element if it is a list.
+    ///
+    /// Nil if any of them has no name.
     package let values: [String]?
 
     /// The name of each element, if it has one, of a key that is written as a list.
@@ -23,9 +25,9 @@ package struct EmittedNames: Hashable, Sendable {
         self.values = values
     }
 
-    /// The names in the first `emit` of a function; nil where there is none.
+    /// Derives the names from the first `emit` in a function, and fails if there is none.
     ///
-    /// A reduce that passes its key on gets the parts of that key from `map`.
+    /// If a reduce function emits its key unchanged, the parts of the key are taken from `map`.
     init?(in function: Lambda?, after map: Lambda? = nil) {
         guard let function, let arguments = Self.firstEmission(in: function.body), arguments.count == 2 else {
             return nil
@@ -77,7 +79,7 @@ package struct EmittedNames: Hashable, Sendable {
 }
 
 extension RecordFormat {
-    /// The same with names for columns that the program gives none.
+    /// Returns this format with default names for the columns that the program does not name explicitly.
     func naming(_ names: EmittedNames?) -> RecordFormat {
         guard case .csv(var dialect) = self, dialect.hasHeader else { return self }
         dialect.emittedNames = names

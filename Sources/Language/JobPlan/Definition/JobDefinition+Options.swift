@@ -1,13 +1,13 @@
 package import FluentSyntax
 
 extension JobDefinition {
-    /// Checks the evaluated options of a form.
+    /// Validates the evaluated options of a form.
     ///
     /// - Parameters:
-    ///   - form: Says which options were written, and where.
+    ///   - form: The form, which provides the written options and their source ranges.
     ///   - values: The value of each option, by its name without the colon.
-    ///   - range: The whole form.
-    /// - Throws: All problems at once.
+    ///   - range: The source range of the whole form.
+    /// - Throws: An error that contains all problems found.
     package init(
         form: JobForm,
         values: [String: Constant],
@@ -21,9 +21,7 @@ extension JobDefinition {
 }
 
 extension JobOptionReader {
-    /// What was read, if nothing is wrong with it.
-    ///
-    /// - Throws: All problems at once.
+    /// Returns the definition if it is valid, and otherwise throws an error that contains all problems found.
     func accepted<Definition>(_ definition: Definition?) throws(JobDefinitionError) -> Definition {
         guard let definition, self.problems.isEmpty else {
             precondition(!self.problems.isEmpty, "a definition is refused for a reason")

@@ -1,47 +1,55 @@
 package import FluentSyntax
 
-/// What a `define-mapreduce` form says, evaluated and checked: what the planner starts from.
+/// An evaluated and validated `define-mapreduce` form, which is the input to the planner.
 package struct JobDefinition: Sendable {
     package let name: String
     package let kind: JobForm.Kind
     package let input: ConnectorCall
     package let output: ConnectorCall
 
-    /// Its parameter is the record, or its two are the key and the record.
+    /// The map function, which takes either a record or a key and a record.
     package let map: Closure
 
     /// A builtin or a closure of one parameter, the list of values.
     package let combiner: Constant?
 
-    /// Its two parameters are the key and its values; nil: what the map emits is the result.
+    /// The reduce function, which takes a key and its values.
+    ///
+    /// If nil, the output of the map function is the result.
     package let reduce: Closure?
 
-    /// 1…``partitionLimit``; nil leaves it to the planner.
+    /// The number of partitions, from 1 to ``partitionLimit``.
+    ///
+    /// If nil, the planner chooses it.
     package let partitions: Int?
 
-    /// How records are read.
+    /// The format of the input records.
     package let format: RecordFormat
 
-    /// How pairs are written.
+    /// The format of the output pairs.
     package private(set) var sinkFormat: RecordFormat
     package let onError: ErrorPolicy
 
-    /// At least ``memoryMinimumBytes``; nil leaves it to whoever runs the job.
+    /// The memory budget, at least ``memoryMinimumBytes``.
+    ///
+    /// If nil, the job runner chooses it.
     package let memoryBytes: Int64?
 
-    /// Whether every partition is written in the order of its keys.
+    /// Whether every partition is written in key order.
     package let isSorted: Bool
 
-    /// The whole form.
+    /// The source range of the whole form.
     package let range: SourceRange
 
-    /// What the options were evaluated to, by their names: with the program's source all that another process needs.
+    /// The evaluated options by name.
+    ///
+    /// Another process can rebuild the definition from these and the program source.
     package internal(set) var optionValues: [String: Constant] = [:]
 
     package static let partitionLimit = 65_536
     package static let memoryMinimumBytes = MemorySize.jobMinimumBytes
 
-    /// The same job, which writes lines of JSON if its sink takes stored values, so that outputs can be compared.
+    /// A copy of the job that writes JSON lines instead of stored values, so that outputs can be compared.
     package var writingLines: JobDefinition {
         var definition = self
         if case .stored = self.sinkFormat { definition.sinkFormat = .json }
@@ -85,9 +93,11 @@ package struct JobDefinition: Sendable {
     }
 }
 
-/// Everything that is wrong with a job's options.
+/// An error that contains all problems with a job's options.
 package struct JobDefinitionError: Error, Hashable, Sendable {
-    /// At least one, in the order of the program.
+    /// The problems in program order.
+    ///
+    /// There is at least one.
     package let problems: [Diagnostic]
 
     package init(problems: [Diagnostic]) {

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension JobOptionReader {
-    /// What a call says of how separated values are written.
+    /// Returns the CSV dialect that a call specifies.
     mutating func dialect(of call: ConnectorCall) -> CSVDialect {
         var dialect = CSVDialect(hasHeader: false, separator: self.character("separator", of: call))
         if let names = self.names(of: call) {
@@ -49,7 +49,7 @@ extension JobOptionReader {
         }
     }
 
-    /// The names of columns that output begins with, where they are given.
+    /// Returns the column names for the output header, if the call specifies them.
     private func names(of call: ConnectorCall) -> [String]? {
         switch call.option("header") {
         case .list(let elements): return elements.map { $0.optionText ?? "" }

@@ -1,7 +1,8 @@
 import FluentSyntax
 
 extension JobOptionReader {
-    /// The combiner, checked: a function from some values of a key to one value that can stand for them.
+    /// Validates and returns the combiner, a function that reduces some values of a key to one value that can replace
+    /// them.
     mutating func combiner() -> Constant? {
         guard let value = self.values["combiner"], value != .nil else { return nil }
         if self.values["reduce"] == nil {
@@ -38,7 +39,7 @@ extension JobOptionReader {
         return nil
     }
 
-    /// `(lambda (values) (sum values))` is `sum`.
+    /// Returns the builtin that a closure merely wraps, such as `sum` for `(lambda (values) (sum values))`.
     private static func wrappedBuiltin(_ closure: Closure) -> Constant? {
         guard
             case .builtin(let builtin, let arguments) = closure.lambda.body.kind,
@@ -138,7 +139,9 @@ extension JobOptionReader {
         }
     }
 
-    /// The record format of a source or sink call; its own option comes before the job's.
+    /// Returns the record format of a source or sink.
+    ///
+    /// Its own `:format` takes precedence over the job's.
     mutating func format(
         of call: ConnectorCall,
         fallback: Constant?,

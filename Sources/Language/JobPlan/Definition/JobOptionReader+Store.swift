@@ -2,14 +2,16 @@ import FluentSyntax
 
 /// Maps, queues and actor types among the evaluated options of a job.
 extension JobOptionReader {
-    /// Returns the sink that the name of an actor type stands for.
+    /// Returns the sink for the name of an actor type.
     func actorSink(_ value: Constant?, option: String) -> ConnectorCall? {
         guard case .symbol(let type)? = value else { return nil }
         let name = StoreConnector.actorType.rawValue
         return ConnectorCall(name: name, arguments: [.symbol(type)], options: [], range: self.place(of: option))
     }
 
-    /// The format in which a job writes to a sink: the store takes values and not text.
+    /// Returns the format in which a job writes to a sink.
+    ///
+    /// The store takes values rather than text.
     mutating func sinkFormat(of sink: ConnectorCall) -> RecordFormat {
         sink.isStoreSink ? .stored : self.format(of: sink, fallback: nil)
     }
@@ -25,9 +27,9 @@ extension JobOptionReader {
         )
     }
 
-    /// The format of one source of a stream.
+    /// Returns the format of one source of a stream.
     ///
-    /// The store delivers values, which are planned like the records of JSON.
+    /// The store delivers values, which are planned like JSON records.
     mutating func sourceFormat(of source: ConnectorCall, fallback: Constant?) -> RecordFormat {
         source.isStoreSource ? .json : self.format(of: source, fallback: fallback, standard: .json)
     }
@@ -36,7 +38,9 @@ extension JobOptionReader {
 extension ConnectorCall {
     fileprivate var isStoreSink: Bool { StoreConnector(rawValue: self.name)?.isSink == true }
 
-    /// A connector of another package may be called `changes` as well, but it cannot take a map.
+    /// Whether the call reads from the store.
+    ///
+    /// A connector from another package may also be called `changes`, but it cannot take a map.
     var isStoreSource: Bool {
         if case .connector? = self.arguments.first { return self.name == StoreConnector.changes.rawValue }
         return self.name == StoreConnector.queue.rawValue

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// Reads the evaluated options of one job form and collects what is wrong with them.
+/// A reader that validates the evaluated options of one job form and collects their problems.
 struct JobOptionReader {
     let form: JobForm
     let values: [String: Constant]
@@ -13,7 +13,7 @@ struct JobOptionReader {
         self.range = range
     }
 
-    /// - Returns: Nil where something that can't be left out is missing or wrong.
+    /// Returns the definition, or nil if a required option is missing or invalid.
     mutating func definition() -> JobDefinition? {
         self.checkNames()
         let input = self.connector("input", noun: "a source", example: "(distributed-files \"books/*.txt\")")

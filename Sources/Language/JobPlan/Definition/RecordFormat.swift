@@ -1,18 +1,24 @@
 package import FluentSyntax
 
-/// How bytes become records, and records bytes.
+/// The format in which records are decoded from bytes and encoded to bytes.
 package enum RecordFormat: Hashable, Sendable {
-    /// A record is a line; a pair is written as `key TAB value`.
+    /// Each record is a line.
+    ///
+    /// A pair is written as `key TAB value`.
     case text
-    /// A record is a JSON value on a line of its own.
+    /// Each record is a JSON value on its own line.
     case json
     case csv(CSVDialect)
-    /// A record is a whole resource, read as it is; a value is written as it is.
+    /// Each record is the raw content of a whole resource.
+    ///
+    /// Values are written unchanged.
     case bytes
-    /// Keys and values as the transactional store keeps them; only sinks have this format.
+    /// Keys and values in the encoding of the transactional store.
+    ///
+    /// Only sinks use this format.
     case stored
 
-    /// What a program writes for it.
+    /// The name of the format in programs.
     package var name: String {
         switch self {
         case .text: "text"
@@ -26,12 +32,12 @@ package enum RecordFormat: Hashable, Sendable {
     package static let names = ["text", "json", "csv", "bytes"]
 }
 
-/// What becomes of a record that can't be decoded, or whose lambda fails.
+/// The policy for a record that cannot be decoded, or on which a function fails.
 package enum ErrorPolicy: Hashable, Sendable {
-    /// Stops the job with the place in the message.
+    /// Fails the job with a message that includes the location.
     case fail
-    /// Counts it and goes on.
+    /// Counts the record and continues.
     case skip
-    /// Writes it, with its place and error, to a sink of its own.
+    /// Writes the record, with its location and error, to a separate sink.
     case deadLetter(ConnectorCall)
 }

@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension OperatorKind {
-    /// What it does, in a few words; never contains a secret.
+    /// A short description of the operator, which never contains a secret.
     var summary: String {
         let printer = ExpressionPrinter()
         switch self {

@@ -2,7 +2,7 @@ import CoreTypes
 import FluentSyntax
 
 extension PlanExplanation {
-    /// The job graph for Graphviz: a box for each stage, a node for each operator.
+    /// The job graph in Graphviz format, with a box for each stage and a node for each operator.
     package var dot: String {
         var lines = ["digraph \(Self.quoted(self.job.definition.name)) {", "  rankdir=LR;", "  node [shape=box];"]
         for stage in self.job.graph.stages {
@@ -32,7 +32,7 @@ extension PlanExplanation {
             case "\"": result += "\\\""
             case "\\": result += "\\\\"
             case "\n": result += "\\n"
-            // Graphviz would take one backslash for an escape of its own.
+            // Graphviz would interpret a single backslash as an escape.
             case _ where scalar.isControl: result += "\\\\u{\(String(scalar.value, radix: 16))}"
             default: result.unicodeScalars.append(scalar)
             }

@@ -3,7 +3,9 @@ import FluentSyntax
 package import WireFormat
 
 extension PlanExplanation {
-    /// The same as JSON; members are only ever added.
+    /// The explanation as JSON.
+    ///
+    /// Members may be added but are never removed.
     package var json: JSONValue {
         let graph = self.job.graph
         return .object([

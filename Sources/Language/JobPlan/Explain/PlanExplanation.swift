@@ -1,7 +1,9 @@
 import CoreTypes
 package import FluentSyntax
 
-/// A job's plans for people and programs: no secrets, places as `line:column`.
+/// The plans of a batch job in human-readable and machine-readable form.
+///
+/// Secrets are omitted, and locations appear as `line:column`.
 package struct PlanExplanation: Sendable {
     let job: PlannedJob
     let source: SourceFile
@@ -11,7 +13,7 @@ package struct PlanExplanation: Sendable {
         self.source = source
     }
 
-    /// All three plans as a tree of lines.
+    /// The logical plan, optimised plan and job graph as indented text.
     package var text: String {
         var lines = self.header
         lines += ["", "logical plan"] + self.chain(self.job.logical.operators)
@@ -19,7 +21,7 @@ package struct PlanExplanation: Sendable {
         lines += ["", "rewrites"] + self.job.optimised.rewrites.map { "  \($0.line(in: self.source))" }
         lines += ["", "job graph"] + self.job.graph.stages.flatMap(self.lines(for:))
         lines += ["", "memory"] + self.memoryLines
-        // Names and regular expressions may hold anything.
+        // Names and regular expressions may contain control characters.
         return lines.map { $0.escapingControls() + "\n" }.joined()
     }
 

@@ -3,7 +3,7 @@ import FluentSyntax
 import WireFormat
 
 extension Rewrite {
-    /// What was done or not, why, and about which place.
+    /// Returns a line that shows whether the rewrite was applied, the reason and the source location.
     func line(in source: SourceFile) -> String {
         let place = self.range.map { " at \(source.shortPosition(of: $0.start))" }
         return "\(self.isApplied ? "+" : "-") \(self.name.rawValue): \(self.reason)\(place ?? "")"
@@ -20,7 +20,7 @@ extension Rewrite {
 }
 
 extension SourceFile {
-    /// Where a range begins; null for none.
+    /// Returns the start of a range as JSON, or null if `range` is nil.
     func node(for range: SourceRange?) -> JSONValue {
         guard let range else { return .null }
         let location = self.location(of: range.start)

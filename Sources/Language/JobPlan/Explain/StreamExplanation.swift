@@ -2,7 +2,9 @@ import CoreTypes
 package import FluentSyntax
 package import WireFormat
 
-/// A stream's plans for people and programs: no secrets, places as `line:column`.
+/// The plans of a streaming job in human-readable and machine-readable form.
+///
+/// Secrets are omitted, and locations appear as `line:column`.
 package struct StreamExplanation: Sendable {
     let plan: StreamPlan
     let source: SourceFile
@@ -12,7 +14,7 @@ package struct StreamExplanation: Sendable {
         self.source = source
     }
 
-    /// Both plans as a tree of lines.
+    /// The logical and optimised plans as indented text.
     package var text: String {
         let definition = self.plan.definition
         let position = self.source.position(of: definition.range.start)
@@ -26,7 +28,9 @@ package struct StreamExplanation: Sendable {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// The same as JSON; members are only ever added.
+    /// The explanation as JSON.
+    ///
+    /// Members may be added but are never removed.
     package var json: JSONValue {
         let definition = self.plan.definition
         return .object([
@@ -40,7 +44,7 @@ package struct StreamExplanation: Sendable {
         ])
     }
 
-    /// The optimised plan for Graphviz: a node for each step, side outputs aside.
+    /// The optimised plan in Graphviz format, with a node for each step and branches for side outputs.
     package var dot: String {
         let name = self.plan.definition.name
         var lines = ["digraph \(PlanExplanation.quoted(name)) {", "  rankdir=LR;", "  node [shape=box];"]
@@ -62,7 +66,9 @@ package struct StreamExplanation: Sendable {
         return (lines + ["}"]).joined(separator: "\n") + "\n"
     }
 
-    /// The steps, each with a name of its own: the second map is `map-2`.
+    /// The steps with unique ids.
+    ///
+    /// For example, the second map is `map-2`.
     private var numberedSteps: [(id: String, step: StreamStep)] {
         var counts: [String: Int] = [:]
         return self.plan.steps.map { step in
@@ -78,12 +84,12 @@ package struct StreamExplanation: Sendable {
     }
 }
 
-/// One step of a stream for an explanation.
+/// One step in the explanation of a stream.
 struct StreamStep {
     let name: String
     let summary: String
 
-    /// Beside the way of the records: late ones and alerts.
+    /// Whether the step is a branch off the main path, for late records or alerts.
     var isSide: Bool { self.name == "late" || self.name == "alerts" }
 
     init(_ name: String, _ summary: String) {
@@ -97,7 +103,7 @@ struct StreamStep {
 }
 
 extension StreamDefinition {
-    /// As it was written.
+    /// The steps as written in the program.
     var steps: [StreamStep] {
         let printer = ExpressionPrinter()
         return self.steps(
@@ -159,7 +165,7 @@ extension StreamDefinition {
 }
 
 extension StreamPlan {
-    /// As it runs.
+    /// The steps after optimisation.
     var steps: [StreamStep] {
         let printer = ExpressionPrinter()
         return self.definition.steps(
@@ -174,7 +180,7 @@ extension StreamPlan {
 }
 
 extension StreamStage {
-    /// Itself, and what its records come to.
+    /// The stage's own step, followed by the map that processes its output.
     fileprivate var steps: [StreamStep] {
         let printer = ExpressionPrinter()
         let map = StreamStep("map", printer.text(self.map.lambda))
@@ -194,7 +200,7 @@ extension StreamStage {
 }
 
 extension StreamDefinition {
-    /// What `:time` is, as an expression over a parameter; nil where the source gives records their time.
+    /// The `:time` function as a parameter name and a body, or nil if the source provides the event time.
     package var timeExpression: (parameter: String, body: String)? {
         guard let lambda = self.settings.time?.lambda, let parameter = lambda.parameters.first else { return nil }
         return (parameter.name, ExpressionPrinter().text(lambda.body))
@@ -217,7 +223,7 @@ extension StreamDefinition.Settings {
 }
 
 extension WindowSpecification {
-    /// What it is, in a few words.
+    /// A short description of the window.
     var summary: String {
         switch self {
         case .tumbling(let size, let offset):
@@ -264,7 +270,7 @@ extension WindowAggregate {
 }
 
 extension WindowAggregate.Function {
-    /// As a processor writes it.
+    /// The name of the function as written in a processor.
     var name: String {
         switch self {
         case .count: "count"

@@ -1,12 +1,12 @@
 import CoreTypes
 
 extension JobGraph {
-    /// Cuts an optimised plan into stages at its shuffle and names the operators.
+    /// Splits an optimised plan into stages at its shuffle, and assigns operator ids.
     init(_ plan: OptimisedPlan, of definition: JobDefinition, partitionCount: Int, options: PlanOptions) {
         var builder = StageBuilder(jobName: definition.name)
         for kind in plan.operators { builder.append(kind) }
         let hasShuffle = builder.chains.count > 1
-        // Without a shuffle a subtask owns a partition. With one, no subtask may be without a partition.
+        // Without a shuffle, each subtask owns one partition. With a shuffle, each subtask needs at least one.
         let outputParallelism = hasShuffle ? min(options.parallelism, partitionCount) : partitionCount
         let stages = builder.chains.enumerated().map { position, chain in
             let isLast = position == builder.chains.count - 1
@@ -37,7 +37,7 @@ extension JobGraph {
     }
 }
 
-/// Collects operators into chains and numbers each among those of its kind.
+/// A builder that groups operators into chains and numbers the operators of each kind.
 private struct StageBuilder {
     let jobName: String
     private(set) var chains: [[PlannedOperator]] = [[]]
@@ -59,8 +59,10 @@ private struct StageBuilder {
         }
     }
 
-    /// An id depends on the job's name, the kind, and how many of that kind came before: not on the position, so that
-    /// state finds its operator when others were added or removed.
+    /// Adds an operator with an id derived from the job name, the kind and the ordinal within that kind.
+    ///
+    /// The id is independent of the position, so state can be matched to its operator after other operators are added
+    /// or removed.
     private mutating func add(_ kind: OperatorKind) {
         let ordinal = self.ordinals[kind.name, default: 0]
         self.ordinals[kind.name] = ordinal + 1

@@ -1,16 +1,16 @@
 package import CoreTypes
 package import FluentSyntax
 
-/// What runs: stages of fused operators with the exchanges between them.
+/// The physical plan of a batch job, which consists of stages of fused operators and the exchanges between them.
 package struct JobGraph: Sendable {
     package let name: String
 
-    /// In topological order, so that the stage with index `i` is at `i`.
+    /// The stages in topological order, so that the stage with index `i` is element `i`.
     ///
-    /// One for a job without reduce, otherwise two.
+    /// A job without a reduce has one stage, and any other job has two.
     package let stages: [Stage]
 
-    /// Output partitions: files.
+    /// The number of output partitions, each of which is a file.
     package let partitionCount: Int
     package let keyGroupCount: Int
     package let onError: ErrorPolicy
@@ -40,10 +40,10 @@ package struct JobGraph: Sendable {
     }
 }
 
-/// Operators that run as one pass in every subtask.
+/// A chain of operators that each subtask runs in a single pass.
 package struct Stage: Sendable {
     package enum Input: Hashable, Sendable {
-        /// Splits of a source, handed out on demand.
+        /// The splits of a source, assigned on demand.
         case splits
         case exchange(from: StageIndex)
     }
@@ -56,7 +56,7 @@ package struct Stage: Sendable {
     package let index: StageIndex
     package let operators: [PlannedOperator]
 
-    /// Subtasks.
+    /// The number of subtasks.
     package let parallelism: Int
     package let input: Input
     package let output: Output
@@ -77,7 +77,7 @@ package struct Stage: Sendable {
     }
 }
 
-/// An operator of a graph, under an id that stays the same when others come and go.
+/// An operator of a job graph, with an id that is stable when other operators are added or removed.
 package struct PlannedOperator: Sendable {
     package let id: OperatorID
     package let kind: OperatorKind
@@ -89,14 +89,16 @@ package struct PlannedOperator: Sendable {
 }
 
 extension JobGraph {
-    /// The partitions that a subtask of the last stage writes: contiguous, none twice, all of them together.
+    /// Returns the partitions that a subtask of the last stage writes.
+    ///
+    /// The ranges are contiguous and disjoint, and cover all partitions.
     package func partitions(ofSubtask index: Int) -> Range<Int> {
         let parallelism = self.stages[self.stages.count - 1].parallelism
         precondition((0..<parallelism).contains(index), "no such subtask")
         return index * self.partitionCount / parallelism..<(index + 1) * self.partitionCount / parallelism
     }
 
-    /// The subtask of the last stage that writes a partition.
+    /// Returns the subtask of the last stage that writes a partition.
     package func subtask(ofPartition partition: Int) -> Int {
         precondition((0..<self.partitionCount).contains(partition), "no such partition")
         let parallelism = self.stages[self.stages.count - 1].parallelism

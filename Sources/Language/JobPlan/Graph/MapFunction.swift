@@ -1,16 +1,20 @@
 package import FluentSyntax
 
-/// The map of a job, ready to be compiled.
+/// The map function of a job, ready to be compiled.
 package struct MapFunction: Sendable {
-    /// Its parameters are the record's key where ``takesKey``, then one for each of ``fields``, or else the record.
+    /// The function.
+    ///
+    /// It takes the record's key if ``takesKey`` is true, followed by either one parameter for each of ``fields`` or
+    /// the whole record.
     package let closure: Closure
     package let takesKey: Bool
 
-    /// What the decode step must extract, in the order of the parameters; nil: the record as a whole.
+    /// The fields that the decode step must extract, in parameter order, or nil for the whole record.
     package let fields: [ProjectedField]?
 
-    /// The map without projection, for records that have no fields because they are no maps; equal to ``closure``
-    /// where nothing was projected.
+    /// The map without projection, for records that are not maps and so have no fields.
+    ///
+    /// It equals ``closure`` if nothing was projected.
     package let whole: WholeMap
 
     package init(closure: Closure, takesKey: Bool, fields: [ProjectedField]?, whole: WholeMap) {
@@ -25,9 +29,11 @@ package struct MapFunction: Sendable {
     }
 }
 
-/// A map that takes its record as a whole.
+/// A map function that takes the whole record.
 package struct WholeMap: Sendable {
-    /// The key where ``takesKey``, then the record.
+    /// The function.
+    ///
+    /// It takes the key if ``takesKey`` is true, followed by the record.
     package let closure: Closure
     package let takesKey: Bool
 
@@ -37,17 +43,19 @@ package struct WholeMap: Sendable {
     }
 }
 
-/// One field of a record that a map reads.
+/// A record field that a map function reads.
 package struct ProjectedField: Hashable, Sendable {
     package let name: String
 
-    /// What the parameter is where the record has no such field; a field that is there and null is nil.
+    /// The value to use if the record lacks the field.
+    ///
+    /// A field that is present and null yields nil.
     package let absentValue: Constant
 
-    /// Whether the program says what stands for it where it isn't there.
+    /// Whether the program gives a default for the field.
     package internal(set) var isOptional: Bool
 
-    /// The first place that reads it.
+    /// The source range of the first read of the field.
     package let range: SourceRange
 
     package init(name: String, absentValue: Constant, isOptional: Bool = false, range: SourceRange) {
@@ -58,16 +66,17 @@ package struct ProjectedField: Hashable, Sendable {
     }
 }
 
-/// Whether records must be cut at line ends before the map sees them.
+/// Whether the input must be split into lines before it is passed to the map function.
 package enum LineCutting: Hashable, Sendable {
-    /// One record a line.
+    /// Each line is one record.
     case perLine
-    /// The map only walks over the pieces of its record between separators: a scanner may treat a line's end as one
-    /// more separator and never build the record.
+    /// The map function only iterates over the tokens of its record.
+    ///
+    /// A scanner can treat a line ending as another separator and never build the record.
     case elided(ElidedSplit)
 }
 
-/// The loop `(for (element (split record separator)) …)` that a map consists of.
+/// The loop `(for (element (split record separator)) …)` that forms the entire body of a map function.
 package struct ElidedSplit: Hashable, Sendable {
     /// A string or a regex.
     package let separator: Constant

@@ -1,41 +1,43 @@
-/// How a job's memory limit is shared out.
+/// The division of a job's memory limit.
 ///
-/// Where functions look up in tables, those have a quarter of it, and the shares are of the rest.
+/// If functions use lookup tables, those get a quarter of the limit, and the shares below apply to the remainder.
 ///
-/// | share of the limit         | for                                              |
+/// | share of the limit         | use                                              |
 /// | -------------------------- | ------------------------------------------------ |
 /// | 1/8                        | source blocks and output buffers                 |
-/// | 1/8 with a shuffle         | buffers of the exchange                          |
-/// | 1/4 with a combiner        | combine tables, in equal parts for each subtask  |
-/// | the rest with a shuffle    | reduce tables, in equal parts for each subtask   |
+/// | 1/8 with a shuffle         | exchange buffers                                 |
+/// | 1/4 with a combiner        | combine tables, divided equally among subtasks   |
+/// | the rest with a shuffle    | reduce tables, divided equally among subtasks    |
 ///
-/// A table that reaches its part is sorted and spilled. A job without a shuffle keeps no tables, and leaves the rest
-/// alone. A limit for each table, where there is one, takes the place of a part that is larger, and bounds the batches
-/// that fill the tables too; what it leaves of the parts isn't used.
+/// A table that reaches its share is sorted and spilled. A job without a shuffle has no tables and leaves the rest
+/// unused. An optional per-table limit caps each share, and also bounds the batches that fill the tables. Memory
+/// that this cap frees is not redistributed.
 package struct MemoryPlan: Hashable, Sendable {
     package let limitBytes: Int64
 
-    /// All that functions look up in; 0 where they don't.
+    /// The budget for all lookup tables, or 0 if there are none.
     package let lookupBytes: Int64
     package let ioBytes: Int64
     package let exchangeBytes: Int64
 
-    /// One combine table; 0 without a combiner.
+    /// The budget of one combine table, or 0 without a combiner.
     package let combineTableBytes: Int64
 
-    /// One reduce table; 0 without a shuffle.
+    /// The budget of one reduce table, or 0 without a shuffle.
     package let reduceTableBytes: Int64
 
-    /// All combine tables together.
+    /// The total budget of the combine tables.
     package let combineBytes: Int64
 
-    /// All reduce tables together.
+    /// The total budget of the reduce tables.
     package let reduceBytes: Int64
 
-    /// What one table may take at most, whatever its part is; nil: its part.
+    /// An upper limit on each table, regardless of its share.
+    ///
+    /// If nil, only the share applies.
     package let tableLimitBytes: Int64?
 
-    /// What a stage takes at most: its tables, and half of what lies between two stages and at their outer ends.
+    /// Returns the maximum memory use of a stage: its tables plus its share of the exchange and I/O buffers.
     package func estimatedBytes(of stage: Stage) -> Int64 {
         switch (stage.input, stage.output) {
         case (.splits, .sink): self.ioBytes

@@ -1,12 +1,14 @@
 package import FluentSyntax
 
-/// One step of a plan with all that is needed to run it.
+/// One step of a plan, with everything needed to run it.
 package enum OperatorKind: Sendable {
     case source(ConnectorCall)
     case decode(DecodeStep)
     case map(MapFunction)
     case combine(CombineFunction)
-    /// In a plan: the exchange. In a graph's stage: what routes pairs into it.
+    /// In a plan, the exchange.
+    ///
+    /// In a stage of a job graph, the operator that routes pairs into the exchange.
     case shuffle(Exchange)
     /// The receiving end of a shuffle.
     case merge(ShufflePayload)
@@ -30,11 +32,11 @@ package enum OperatorKind: Sendable {
     }
 }
 
-/// How the blocks of a source become records.
+/// The step that decodes the blocks of a source into records.
 package struct DecodeStep: Sendable {
     package let format: RecordFormat
 
-    /// The only fields that anybody reads, or nil for whole records.
+    /// The fields to decode, or nil to decode whole records.
     package let fields: [ProjectedField]?
     package let lines: LineCutting
 
@@ -49,7 +51,7 @@ package struct DecodeStep: Sendable {
 package struct Exchange: Sendable {
     package let partitionCount: Int
 
-    /// Fixed for the job's life.
+    /// The number of key groups, which is fixed for the lifetime of the job.
     package let keyGroupCount: Int
     package let payload: ShufflePayload
 

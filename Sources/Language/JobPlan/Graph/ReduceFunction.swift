@@ -21,7 +21,9 @@ package enum AggregateKind: String, CaseIterable, Hashable, Sendable {
         }
     }
 
-    /// Whether it takes any value: the others fail on values of the wrong type.
+    /// Whether the aggregate accepts any value.
+    ///
+    /// The others fail on values of the wrong type.
     var neverFails: Bool {
         switch self {
         case .count, .countDistinct: true
@@ -34,16 +36,18 @@ package enum AggregateKind: String, CaseIterable, Hashable, Sendable {
 package struct AggregateCall: Sendable {
     package let kind: AggregateKind
 
-    /// Applied to each value first; nil: the value itself.
+    /// A function that is applied to each value first, or nil to use the value itself.
     ///
-    /// A lambda of one parameter, without effects. Where it fails, or the aggregate does, the failure is the state from
-    /// then on: the reduce of that key fails with it, as it would have over the values.
+    /// It has one parameter and no side effects. If it or the aggregate fails, the error becomes the partial state. The
+    /// reduce for that key then fails with the same error as it would without partial aggregation.
     package let input: Closure?
 
-    /// The call: where its errors happened.
+    /// The source range of the call, at which its errors are reported.
     package let range: SourceRange
 
-    /// Whether the engine keeps a partial state for it; otherwise it is computed from the values themselves.
+    /// Whether the engine keeps a partial state for the aggregate.
+    ///
+    /// Otherwise it is computed from the raw values.
     package var hasPartialState: Bool { self.input == nil && self.kind != .countDistinct }
 
     package init(kind: AggregateKind, input: Closure?, range: SourceRange) {
@@ -53,22 +57,24 @@ package struct AggregateCall: Sendable {
     }
 }
 
-/// The reduce of a job, ready to be compiled.
+/// The reduce function of a job, ready to be compiled.
 package enum ReduceFunction: Sendable {
-    /// Two parameters: the key and the sequence of its values.
+    /// A function of the key and the sequence of its values.
     case general(Closure)
     case aggregates(AggregateReduce)
 }
 
-/// A reduce that reads its values only through aggregates.
+/// A reduce function that reads its values only through aggregates.
 package struct AggregateReduce: Sendable {
-    /// At least one, distinct, in order of first use.
+    /// The distinct aggregates in order of first use.
+    ///
+    /// There is at least one.
     package let aggregates: [AggregateCall]
 
-    /// The key, then one parameter for each aggregate's result.
+    /// A function that takes the key and the result of each aggregate.
     package let closure: Closure
 
-    /// The same reduce over the key and the sequence of its values, for an engine that has those.
+    /// The equivalent function of the key and the sequence of its values, for use when the engine has the raw values.
     package let whole: Closure
 
     package init(aggregates: [AggregateCall], closure: Closure, whole: Closure) {
@@ -79,20 +85,20 @@ package struct AggregateReduce: Sendable {
     }
 }
 
-/// What runs before the shuffle, key by key.
+/// The function that combines the values of each key before the shuffle.
 package enum CombineFunction: Sendable {
-    /// Keeps partial states and ships them.
+    /// Computes partial aggregate states, which are shuffled instead of the values.
     case partialStates([AggregateCall])
-    /// Makes one value of several: `sum`, `min`, `max`, `first`, `last`.
+    /// Combines several values into one with `sum`, `min`, `max`, `first` or `last`.
     case builtin(Builtin)
-    /// Makes one value of the list of several.
+    /// Combines a list of values into one with a user function.
     case closure(Closure)
 }
 
-/// What travels beside a key through a shuffle.
+/// The data that is sent with each key through a shuffle.
 package enum ShufflePayload: Sendable {
-    /// The values that the map emitted, or those that a combiner made of them.
+    /// The values that the map function emitted, or the combiner's results.
     case values
-    /// One state for each aggregate of the reduce, in its order.
+    /// One partial state for each aggregate of the reduce function, in the same order.
     case partialStates([AggregateCall])
 }

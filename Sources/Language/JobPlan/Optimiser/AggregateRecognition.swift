@@ -1,11 +1,12 @@
 import FluentSyntax
 
-/// Finds out whether a reduce reads its values only through aggregates that can be computed piecewise.
+/// An analysis that determines whether a reduce function reads its values only through incrementally computable
+/// aggregates.
 ///
-/// An aggregate that could fail counts only where it is evaluated whatever the values are: computed ahead of time it
-/// would fail for keys whose reduce never asks for it.
+/// An aggregate that could fail qualifies only if it is evaluated unconditionally. Otherwise, precomputing it could
+/// fail for keys whose reduce never evaluates it.
 struct AggregateRecognition {
-    /// A reduce that takes the results of its aggregates, or the first reason against it.
+    /// Returns the reduce function rewritten to take the results of its aggregates, or the first obstacle.
     static func recognised(_ reduce: Closure) -> Result<AggregateReduce, RewriteObstacle> {
         let lambda = reduce.lambda
         var recognition = AggregateRecognition(values: lambda.parameters[1], nextID: lambda.largestVariableID + 1)
@@ -41,7 +42,7 @@ struct AggregateRecognition {
         self.nextID = nextID
     }
 
-    /// Collects the aggregates that every run of the body evaluates.
+    /// Collects the aggregates that the body evaluates unconditionally.
     private mutating func findCertain(_ expression: Expression) {
         if let call = AggregateCall(expression, of: self.values) {
             self.certain.append(call)
@@ -75,7 +76,7 @@ struct AggregateRecognition {
 }
 
 extension Closure {
-    /// What it emits, in the words of the program; what surrounds that, and what variables are called, makes no difference.
+    /// The function's `emit` calls as source text, independent of the surrounding code and of variable names.
     var emissionText: String {
         var emissions: [Expression] = []
         var names: [Variable: Variable] = [:]
@@ -87,7 +88,7 @@ extension Closure {
         return emissions.map { printer.text($0.numbering(&names)) }.joined(separator: " ")
     }
 
-    /// A text that is equal for functions that differ only in the ids and places of what they bind.
+    /// A string that is equal for functions that differ only in variable ids and source positions.
     var canonicalText: String {
         var renaming = VariableRenaming(nextID: 0)
         return ExpressionPrinter(showsIDs: true).text(renaming.copy(self.lambda))
@@ -95,8 +96,8 @@ extension Closure {
 }
 
 extension AggregateCall {
-    /// `(sum values)`, `(sum (map f values))` or `(sum (for (v values) …))`, with a function that has no effects and
-    /// captures nothing.
+    /// Recognises `(sum values)`, `(sum (map f values))` or `(sum (for (v values) …))`, if the function has no side
+    /// effects and captures nothing.
     fileprivate init?(_ expression: Expression, of values: Variable) {
         guard case .builtin(let builtin, let arguments) = expression.kind, arguments.count == 1,
             let kind = AggregateKind(builtin)
@@ -146,7 +147,7 @@ extension AggregateCall {
         self.kind.neverFails && self.input == nil
     }
 
-    /// Whether both have one result, wherever they were written.
+    /// Returns whether both calls compute the same result, regardless of their source positions.
     fileprivate func isSame(as other: AggregateCall) -> Bool {
         self.kind == other.kind && self.input?.canonicalText == other.input?.canonicalText
     }
@@ -160,7 +161,7 @@ extension Expression {
         emissions += inner
     }
 
-    /// With variables that are called after the order in which they come.
+    /// Returns the expression with its variables renamed in order of occurrence.
     fileprivate func numbering(_ names: inout [Variable: Variable]) -> Expression {
         if case .variable(let variable) = self.kind {
             let name = names[variable] ?? Variable(id: variable.id, name: "v\(names.count + 1)")

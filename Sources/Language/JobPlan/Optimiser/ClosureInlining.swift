@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// The functions of a job with everything they know at planning time built in.
+/// The functions of a job after inlining everything that is known at planning time.
 struct ClosureInlining {
     let map: Closure
     let reduce: Closure?

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// Computes what is constant at planning time, where it can't fail and means the same on every machine.
+/// Evaluation of constant expressions at planning time, limited to those that cannot fail and are platform-independent.
 enum ConstantFolding {
     static func value(of builtin: Builtin, _ arguments: [Expression]) -> Constant? {
         let constants = arguments.compactMap(\.constant)
@@ -26,7 +26,8 @@ enum ConstantFolding {
         return constants.count == elements.count ? .list(constants) : nil
     }
 
-    /// `and` (`stopsAt` false) or `or` without terms that don't decide, and with none behind one that does.
+    /// Simplifies an `and` (`stopsAt` is false) or an `or` by removing neutral constants and all terms after a decisive
+    /// one.
     static func junction(_ terms: [Expression], stopsAt: Bool, range: SourceRange) -> Expression {
         var kept: [Expression] = []
         for (position, term) in terms.enumerated() {
@@ -52,7 +53,7 @@ enum ConstantFolding {
             guard operands.count <= 1 else { return nil }
             if operands.isEmpty { operands = [1] }
         default:
-            // One operand means something of its own, such as a changed sign.
+            // A single operand has a special meaning, such as negation.
             guard !operands.isEmpty else { return nil }
         }
         var result = first
@@ -76,7 +77,7 @@ enum ConstantFolding {
         case (.integer(let left), .integer(let right)):
             order = (left < right, left == right)
         case (.string(let left), .string(let right)):
-            // Bytes of UTF-8 are ordered as code points are.
+            // UTF-8 byte order is the same as code point order.
             order = (left.lexicographicallyPrecedes(right), left == right)
         default:
             return nil

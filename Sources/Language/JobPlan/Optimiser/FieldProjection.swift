@@ -1,9 +1,9 @@
 import FluentSyntax
 
-/// Finds the fields that a map reads, and makes it take those instead of the record.
+/// A pass that finds the fields that a map function reads, and rewrites it to take those instead of the record.
 ///
-/// Applies when every use of the record is `(get record FIELD)`, `(get record FIELD DEFAULT)` or `(:field record)` with
-/// constant field names and defaults.
+/// It applies if every use of the record is `(get record FIELD)`, `(get record FIELD DEFAULT)` or `(:field record)`
+/// with constant field names and defaults.
 struct FieldProjection {
     let function: MapFunction
     let rewrite: Rewrite
@@ -45,7 +45,7 @@ struct FieldProjection {
 }
 
 extension RecordFormat {
-    /// The same, with the columns that a map reads and that must be there: also where it uses whole records.
+    /// Returns this format with the columns that `map` requires, even if it also uses whole records.
     func requiringFields(of map: WholeMap) -> RecordFormat {
         guard case .csv(var dialect) = self, dialect.hasHeader else { return self }
         dialect.requiredNames = map.namedFields.filter { !$0.isOptional }.map(\.name)
@@ -54,7 +54,7 @@ extension RecordFormat {
 }
 
 extension WholeMap {
-    /// The fields of the record that it reads by name, even if it also uses the whole record.
+    /// The fields that the function reads by name, even if it also uses the whole record.
     var namedFields: [ProjectedField] {
         var finder = FieldFinder(self)
         _ = finder.rewritten(self.closure.lambda.body)
@@ -62,7 +62,7 @@ extension WholeMap {
     }
 }
 
-/// Replaces reads of fields by parameters.
+/// A rewriter that replaces field reads with parameters.
 private struct FieldFinder {
     private let record: Variable
     private var nextID: Int
@@ -86,7 +86,9 @@ private struct FieldFinder {
         return expression.mapChildren { self.rewritten($0) }
     }
 
-    /// A field with two defaults is two parameters.
+    /// Returns the parameter for a field read.
+    ///
+    /// A field that is read with two different defaults gets two parameters.
     private mutating func parameter(for read: FieldRead, at range: SourceRange) -> Variable {
         let known = self.fields.firstIndex { $0.name == read.name && $0.absentValue == read.absentValue }
         if let known {
@@ -108,12 +110,12 @@ private struct FieldFinder {
     }
 }
 
-/// `(get record :field)` and what means the same.
+/// A field read such as `(get record :field)`, or an equivalent form.
 private struct FieldRead {
     let name: String
     let absentValue: Constant
 
-    /// Whether the program says what it is where there is no such field.
+    /// Whether the program gives a default for the field.
     let isOptional: Bool
 
     init?(_ expression: Expression, of record: Variable) {

@@ -15,9 +15,7 @@ extension Inliner {
         return Self.tidied(kept, self.visit(body, isUsed: isUsed), at: range)
     }
 
-    /// Remembers what a binding says.
-    ///
-    /// - Returns: Whether that makes the binding itself unnecessary.
+    /// Records the value of a binding, and returns whether the binding itself is now unnecessary.
     mutating func learn(_ binding: Binding) -> Bool {
         switch binding.value.kind {
         case .constant(let constant):
@@ -35,7 +33,7 @@ extension Inliner {
         }
     }
 
-    /// A `let` without bindings that nobody uses and nobody would miss.
+    /// Builds a `let`, omitting unused bindings that cannot fail and have no side effects.
     static func tidied(_ bindings: [Binding], _ body: Expression, at range: SourceRange) -> Expression {
         var kept: [Binding] = []
         var inner = body
@@ -57,7 +55,9 @@ extension Inliner {
 }
 
 extension Expression {
-    /// `(let ((xs E)) (for (x xs) …))` is `(for (x E) …)` where nothing else uses `xs`.
+    /// Rewrites `(let ((xs E)) (for (x xs) …))` to `(for (x E) …)`.
+    ///
+    /// There must be no other use of `xs`.
     fileprivate func replacingSequence(_ binding: Binding) -> Expression? {
         guard case .forEach(let element, let sequence, let body, let isNested) = self.kind,
             case .variable(binding.variable) = sequence.kind

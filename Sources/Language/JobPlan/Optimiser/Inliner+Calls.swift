@@ -14,9 +14,9 @@ extension Inliner {
         return Expression(.call(function: self.visit(function), arguments: arguments), range: range)
     }
 
-    /// `(for-each f xs)` whose value nobody uses is `(for (x xs) (f x))`, where `xs` is certainly a sequence.
+    /// Rewrites `(for-each f xs)` to `(for (x xs) (f x))` if its value is unused and `xs` is known to be a sequence.
     ///
-    /// Elsewhere the two would name another operation in the error about it.
+    /// For other values of `xs`, the two forms would name different operations in the error message.
     mutating func visitLoop(_ arguments: [Expression], at range: SourceRange) -> Expression {
         let sequence = self.visit(arguments[1])
         guard self.isSequence(sequence), let callee = self.callee(arguments[0], argumentCount: 1, at: range) else {
@@ -42,10 +42,10 @@ extension Inliner {
         }
     }
 
-    /// A function that may be built in, and where it comes from.
+    /// A function that may be inlined, and its origin.
     struct Callee {
         let lambda: Lambda
-        /// Nil: a function of the tree itself.
+        /// The closure, or nil if the function is a lambda in the tree being rewritten.
         let closure: Closure?
         let name: String
     }
@@ -90,7 +90,7 @@ extension Inliner {
         }
     }
 
-    /// Whether a global function can reach itself.
+    /// Returns whether a global function can call itself, directly or indirectly.
     func isRecursive(_ closure: Closure) -> Bool {
         var seen: Set<String> = []
         var waiting = closure.reachableGlobalNames
@@ -110,7 +110,7 @@ extension Inliner {
         return hasRoom && self.open.count <= Self.depthLimit
     }
 
-    /// The body of a function with its parameters bound to arguments, which were visited.
+    /// Returns the body of a function with its parameters bound to `arguments`, which have already been visited.
     mutating func apply(
         _ callee: Callee,
         to arguments: [Expression],
@@ -127,7 +127,9 @@ extension Inliner {
         }
     }
 
-    /// One name means one thing in a whole program; where it doesn't, nothing may be built in.
+    /// Records the values of globals.
+    ///
+    /// If one name has two different values, inlining is abandoned.
     private mutating func noteGlobals(_ globals: [String: Constant]) {
         for (name, constant) in globals {
             if let previous = self.seenGlobals.updateValue(constant, forKey: name), previous != constant {
@@ -136,7 +138,7 @@ extension Inliner {
         }
     }
 
-    /// Runs `body` with a fresh copy of a function and what it knows.
+    /// Runs `body` with a fresh copy of a function, and with its captures and globals in scope.
     mutating func opened<Result>(_ closure: Closure, _ body: (inout Inliner, Lambda) -> Result) -> Result {
         self.growth += closure.lambda.body.nodeCount
         self.learn(closure)

@@ -15,7 +15,7 @@ extension Inliner {
         return Expression(.forEach(element, sequence: source, body: inner, isNested: isNested), range: range)
     }
 
-    /// A loop whose value nobody uses, with the steps of its sequence taken into its body.
+    /// Builds a loop whose value is unused, and fuses the operations that produce its sequence into its body.
     mutating func fusedLoop(
         _ element: Variable,
         _ sequence: Expression,
@@ -23,7 +23,7 @@ extension Inliner {
         at range: SourceRange
     ) -> Expression {
         var loop = Loop(element: element, sequence: sequence, body: body)
-        // Each turn takes one step off the sequence.
+        // Each iteration fuses one operation.
         while let fused = self.trying({ $0.fused(loop) ?? $0.withCaseInside(loop) }) { loop = fused }
         return Expression(
             .forEach(loop.element, sequence: loop.sequence, body: loop.body, isNested: false),
@@ -31,7 +31,7 @@ extension Inliner {
         )
     }
 
-    /// What `attempt` makes; where that is nothing, it leaves no trace.
+    /// Returns the result of `attempt`, and rolls back the inliner's bookkeeping if that is nil.
     private mutating func trying<Result>(_ attempt: (inout Inliner) -> Result?) -> Result? {
         let before = (self.growth, self.inlinedNames, self.refusals)
         let result = attempt(&self)
@@ -45,10 +45,10 @@ extension Inliner {
         let body: Expression
     }
 
-    /// `(for (y (map f xs)) …)` as `(for (x xs) (let ((y (f x))) …))`, and the same for `filter`.
+    /// Rewrites `(for (y (map f xs)) …)` to `(for (x xs) (let ((y (f x))) …))`, and likewise for `filter`.
     ///
-    /// Only where `f` certainly succeeds on every element: otherwise its failure at a later element would come after
-    /// effects of the body at earlier ones.
+    /// This requires that `f` cannot fail. Otherwise, a failure on a later element would occur after the body's side
+    /// effects for earlier ones.
     private mutating func fused(_ loop: Loop) -> Loop? {
         guard case .builtin(let builtin, let arguments) = loop.sequence.kind, [.map, .filter].contains(builtin),
             let element = self.elementType(of: arguments[1])
@@ -72,9 +72,9 @@ extension Inliner {
         self.context.types.merging([variable: type]) { _, new in new }
     }
 
-    /// `(for (w (split (lower s) SEPARATOR)) …)` as `(for (w (split s SEPARATOR)) (let ((w (lower w))) …))`.
+    /// Rewrites `(for (w (split (lower s) SEPARATOR)) …)` to `(for (w (split s SEPARATOR)) (let ((w (lower w))) …))`.
     ///
-    /// Only where changing case moves no separator, and where `s` certainly is a string.
+    /// This requires that case conversion does not affect the separator, and that `s` is known to be a string.
     private mutating func withCaseInside(_ loop: Loop) -> Loop? {
         guard case .builtin(.split, let arguments) = loop.sequence.kind,
             case .builtin(let change, let texts) = arguments[0].kind, [.lower, .upper].contains(change),
@@ -91,7 +91,7 @@ extension Inliner {
         )
     }
 
-    /// The type of the elements of a sequence that certainly is one.
+    /// Returns the element type of an expression that is known to be a sequence.
     private mutating func elementType(of sequence: Expression) -> StaticType? {
         guard case .builtin(let builtin, let arguments) = sequence.kind else { return nil }
         switch builtin {
@@ -110,7 +110,7 @@ extension Inliner {
         }
     }
 
-    /// A call of a function, built in, or of a builtin.
+    /// Applies a builtin or an inlined lambda to one argument.
     private mutating func applied(
         _ function: Expression,
         to argument: Expression,
@@ -129,16 +129,16 @@ extension Inliner {
 }
 
 extension Constant {
-    /// Whether a separator matches the same places before and after a change of case.
+    /// Whether a separator matches at the same positions before and after case conversion.
     ///
-    /// Case changes letters into letters and leaves other ASCII alone; but `'`, `.`, `:`, `^` and the backquote don't end
-    /// a word for those letters whose lower case depends on their place in it.
+    /// Case conversion maps letters to letters and leaves other ASCII unchanged. However, `'`, `.`, `:`, `^` and the
+    /// backquote do not end a word for letters whose lower case depends on their position in the word.
     fileprivate var isCaseless: Bool {
         switch self {
         case .string(let bytes):
             return !bytes.isEmpty && bytes.allSatisfy { Self.caselessBytes.contains($0) }
         case .regex(let source):
-            // Blanks and few others, alone, in a class or repeated: what people separate words by.
+            // Accept only typical word separators: whitespace and some punctuation, alone, in a class or repeated.
             var rest = Substring(source)
             while let first = rest.utf8.first {
                 if rest.hasPrefix("\\s") || rest.hasPrefix("\\t") {

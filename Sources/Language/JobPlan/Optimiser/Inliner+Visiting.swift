@@ -1,12 +1,12 @@
 import FluentSyntax
 
 extension Inliner {
-    /// The expression with what is known built in.
+    /// Inlines known values and functions into an expression.
     ///
     /// - Parameters:
-    ///   - expression: Its variables are those of the result's tree.
-    ///   - isUsed: Whether anybody looks at its value.
-    /// - Returns: An expression with the same effects in the same order, and the same value where it is used.
+    ///   - expression: An expression whose variables belong to the result tree.
+    ///   - isUsed: Whether the value of the expression is used.
+    /// - Returns: An expression with the same side effects in the same order, and the same value if that is used.
     mutating func visit(_ expression: Expression, isUsed: Bool = true) -> Expression {
         switch expression.kind {
         case .variable(let variable):
@@ -92,7 +92,7 @@ extension Inliner {
         return results.count == 1 ? results[0] : Expression(.sequence(results), range: range)
     }
 
-    /// `(param "name" default)` is what was given for it, or its default.
+    /// Replaces `(param "name" default)` with the supplied value or the default.
     private mutating func visitParameter(_ arguments: [Expression], at range: SourceRange) -> Expression {
         let arguments = arguments.map { self.visit($0) }
         let unchanged = Expression(.builtin(.param, arguments: arguments), range: range)
@@ -134,7 +134,7 @@ extension Inliner {
         return value
     }
 
-    /// What a global means to the function being visited.
+    /// Returns the value of a global in the scope of the function being visited.
     func global(_ name: String) -> Constant? {
         for scope in self.scopes.reversed() {
             if let constant = scope[name] { return constant }
@@ -142,13 +142,13 @@ extension Inliner {
         return nil
     }
 
-    /// Notes that the result still refers to a global.
+    /// Records that the result still refers to a global.
     private mutating func keep(_ name: String, _ constant: Constant) {
         if let previous = self.keptGlobals[name], previous != constant { self.hasGlobalConflict = true }
         self.keptGlobals[name] = constant
     }
 
-    /// A function from outside as a value: a lambda where it may be built in.
+    /// Converts an external function that is used as a value to a lambda, if it can be inlined.
     private mutating func functionValue(
         _ closure: Closure,
         at range: SourceRange,
@@ -165,7 +165,7 @@ extension Inliner {
 }
 
 extension Expression {
-    /// Whether evaluating it can neither fail nor be noticed, so that it may be moved, doubled or dropped.
+    /// Whether the expression cannot fail and has no side effects, so that it can be moved, duplicated or removed.
     var isMovable: Bool {
         switch self.kind {
         case .constant, .variable, .lambda: true
@@ -175,7 +175,7 @@ extension Expression {
 }
 
 extension Constant {
-    /// Only nil and false are false.
+    /// Whether the constant is truthy, which is every value except nil and false.
     var isTrue: Bool {
         self != .nil && self != .boolean(false)
     }

@@ -1,43 +1,43 @@
 import FluentSyntax
 
-/// Builds captured values, constant globals and small helper functions into a function, so that whoever compiles it
-/// sees through them.
+/// A pass that inlines captured values, constant globals and small helper functions, so that the compiler can optimise
+/// across them.
 ///
-/// The result does the same in the same order: an argument that could fail or have effects is bound with `let` where it
-/// was evaluated, and only what can do neither is moved, doubled or dropped.
+/// It preserves behaviour and evaluation order. An argument that could fail or have side effects is bound with `let` at
+/// its original point of evaluation. Only other expressions are moved, duplicated or removed.
 struct Inliner {
-    /// The largest function that is built in, in expressions.
+    /// The maximum size of an inlined function, in expression nodes.
     static let functionSizeLimit = 200
 
-    /// How much all of them together may add to one function.
+    /// The maximum total number of nodes that inlining may add to one function.
     static let growthLimit = 4_000
 
-    /// How deep functions may be built into functions: trees stay shallow enough to be walked.
+    /// The maximum inlining depth, which keeps trees shallow enough to traverse recursively.
     static let depthLimit = 32
 
-    /// What is known about a variable.
+    /// The statically known value of a variable.
     enum Known {
         case constant(Constant)
-        /// Another name of a variable.
+        /// An alias of another variable.
         case alias(Variable)
-        /// A function of the same tree, bound to the variable.
+        /// A lambda in the tree being rewritten.
         case lambda(Lambda)
-        /// A function from outside.
+        /// A function defined outside the tree.
         case closure(Closure)
     }
 
-    /// What is known about a function from how it is used.
+    /// The facts about a function that follow from how it is used.
     struct Context {
-        /// Those of its parameters that certainly are sequences.
+        /// The parameters that are known to be sequences.
         var sequences: Set<Variable> = []
 
-        /// What is known of its parameters, and holds for every record.
+        /// The parameter types that hold for every record.
         var types: [Variable: StaticType] = [:]
 
-        /// What `param` gives, where that is known.
+        /// The values that `param` returns, or nil if they are unknown.
         var parameters: [String: String]?
 
-        /// Whether anybody looks at what it returns.
+        /// Whether the function's result is used.
         var isValueUsed = true
     }
 
@@ -49,35 +49,37 @@ struct Inliner {
     var renaming: VariableRenaming
     var known: [Variable: Known] = [:]
 
-    /// Globals of the functions being built in, the innermost last.
+    /// The globals of the functions being inlined, innermost last.
     var scopes: [[String: Constant]]
 
-    /// What the function itself captured.
+    /// The variables that the outermost function captured.
     let captured: Set<Variable>
 
     let context: Context
     var growth = 0
 
-    /// Functions being built in, by their place in the program.
+    /// The source ranges of the functions being inlined.
     var open: [SourceRange] = []
 
-    /// What a call of a global that stayed refers to.
+    /// The values of the globals that were not inlined.
     var keptGlobals: [String: Constant] = [:]
 
-    /// Everything that names were seen to mean.
+    /// The values of all globals seen so far.
     var seenGlobals: [String: Constant]
 
-    /// Whether two functions mean different things by one global's name.
+    /// Whether one global name has different values in two functions.
     var hasGlobalConflict = false
     var constantCount = 0
     var inlinedNames: [String] = []
     var refusals: [Rewrite] = []
 
+    /// Inlines known values and functions into a closure.
+    ///
     /// - Parameters:
     ///   - closure: The function to rewrite.
-    ///   - role: What the rewrites call it: `map`.
-    ///   - context: How it is used.
-    /// - Returns: The function, with no more captures and globals than it still needs, and what was done.
+    ///   - role: The name of the function in rewrite descriptions, such as `map`.
+    ///   - context: The facts about how the function is used.
+    /// - Returns: The function with only the captures and globals that it still needs, and the rewrites.
     static func inlined(_ closure: Closure, role: String, in context: Context) -> Result {
         var inliner = Inliner(closure, context)
         let lambda = closure.lambda
@@ -112,7 +114,7 @@ struct Inliner {
         self.learn(closure)
     }
 
-    /// Remembers what a function captured.
+    /// Records the values that a closure captured.
     mutating func learn(_ closure: Closure) {
         for (variable, value) in zip(closure.lambda.captured, closure.captured) {
             self.known[variable] = Known(value)
@@ -131,12 +133,12 @@ struct Inliner {
         return [Rewrite(.inlining, isApplied: !parts.isEmpty, "\(role): \(text)")] + refusals
     }
 
-    /// The globals that the body, or a function it reaches, still names.
+    /// Returns the globals that the body, or a function reachable from it, still refers to.
     private func neededGlobals(of body: Expression) -> [String: Constant] {
         var needed: [String: Constant] = [:]
         var waiting = body.globalNames
         while let name = waiting.popLast() {
-            // What a function that stayed reaches may be known from one that was built in alone.
+            // A global that a remaining function needs may have been seen only in an inlined function.
             let known = self.keptGlobals[name] ?? self.scopes[0][name] ?? self.seenGlobals[name]
             guard needed[name] == nil, let value = known else { continue }
             needed[name] = value

@@ -1,14 +1,16 @@
 import CoreTypes
 import FluentSyntax
 
-/// A job's plans, from what was written to what runs.
+/// A job's definition with its logical plan, optimised plan and job graph.
 package struct PlannedJob: Sendable {
     package let definition: JobDefinition
     package let logical: LogicalPlan
     package let optimised: OptimisedPlan
     package let graph: JobGraph
 
-    /// Plans a job: a pure function of its arguments.
+    /// Plans a job.
+    ///
+    /// The result depends only on the arguments.
     package init(_ definition: JobDefinition, options: PlanOptions) {
         let partitionCount = Self.partitionCount(definition, options)
         let logical = LogicalPlan(definition, partitionCount: partitionCount)
@@ -23,13 +25,17 @@ package struct PlannedJob: Sendable {
         self.graph = JobGraph(optimised, of: definition, partitionCount: partitionCount, options: options)
     }
 
-    /// A job without a shuffle writes one partition for each subtask, so that no two of them share a file.
+    /// Returns the partition count.
+    ///
+    /// By default, a job without a shuffle has one partition per subtask, so that subtasks never share a file.
     private static func partitionCount(_ definition: JobDefinition, _ options: PlanOptions) -> Int {
         definition.partitions ?? (definition.reduce == nil ? options.parallelism : options.partitionsStandard)
     }
 }
 
-/// Runs the passes over one definition, each a pure function with a record of what it did.
+/// The driver of the optimisation passes.
+///
+/// Each pass is a pure function that records what it did.
 struct Optimiser {
     let definition: JobDefinition
     let partitionCount: Int
@@ -72,7 +78,9 @@ struct Optimiser {
         return OptimisedPlan(operators: operators, rewrites: rewrites)
     }
 
-    /// What the graph's stages will be: everything up to the shuffle is one pass, everything behind it another.
+    /// Describes operator fusion.
+    ///
+    /// The operators before the shuffle run as one pass, and those after it as another.
     private static func fusion(of operators: [OperatorKind]) -> Rewrite {
         let chains = operators.split { if case .shuffle = $0 { true } else { false } }
         let text = chains.map { $0.map(\.name).joined(separator: " → ") }.joined(separator: ", and ")

@@ -1,6 +1,7 @@
 import FluentSyntax
 
-/// Finds maps that are one loop over `(split record SEPARATOR)` and need no records cut for it.
+/// A pass that detects map functions that are a single loop over `(split record SEPARATOR)`, so that the input need not
+/// be split into lines.
 struct LineElision {
     let lines: LineCutting
     let rewrite: Rewrite
@@ -43,7 +44,7 @@ struct LineElision {
     }
 }
 
-/// Why a rewrite doesn't apply.
+/// The reason why a rewrite does not apply.
 struct RewriteObstacle: Error {
     let reason: String
     let range: SourceRange?

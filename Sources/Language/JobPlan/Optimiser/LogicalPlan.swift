@@ -1,11 +1,11 @@
 import CoreTypes
 import FluentSyntax
 
-/// A job as written: one operator for each thing that its options say.
+/// The unoptimised plan of a job, with one operator for each step that its options specify.
 package struct LogicalPlan: Sendable {
     package let operators: [OperatorKind]
 
-    /// The chain of a definition, nothing rewritten.
+    /// Builds the operator chain of a definition without applying any rewrites.
     init(_ definition: JobDefinition, partitionCount: Int) {
         let map = WholeMap(definition.map)
         var operators: [OperatorKind] = [
@@ -27,11 +27,11 @@ package struct LogicalPlan: Sendable {
     }
 }
 
-/// A job after the optimiser's passes, and what they did.
+/// The plan of a job after optimisation, with a record of the rewrites.
 package struct OptimisedPlan: Sendable {
     package let operators: [OperatorKind]
 
-    /// In the order of the passes; at least one for each of them.
+    /// The rewrites in pass order, with at least one for each pass.
     package let rewrites: [Rewrite]
 }
 
@@ -40,12 +40,12 @@ extension WholeMap {
         self.init(closure: closure, takesKey: closure.lambda.parameters.count == 2)
     }
 
-    /// The parameter that is the record.
+    /// The record parameter.
     var record: Variable {
         self.closure.lambda.parameters[self.takesKey ? 1 : 0]
     }
 
-    /// The parameter that is the record's key.
+    /// The parameter for the record's key, if any.
     var key: Variable? {
         self.takesKey ? self.closure.lambda.parameters[0] : nil
     }
@@ -58,7 +58,7 @@ extension MapFunction {
 }
 
 extension CombineFunction {
-    /// A definition's combiner, which was checked to be a function.
+    /// Converts the validated combiner of a definition, and fails if there is none.
     init?(_ combiner: Constant?) {
         switch combiner {
         case .some(.builtin(let builtin)): self = .builtin(builtin)

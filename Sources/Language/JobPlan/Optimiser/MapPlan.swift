@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// The map after the passes that decide what it gets: key elision, projection, line elision.
+/// The map function after the passes that determine its inputs: key elision, projection and line elision.
 struct MapPlan {
     let function: MapFunction
     let lines: LineCutting

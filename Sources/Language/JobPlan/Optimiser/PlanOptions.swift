@@ -1,19 +1,26 @@
-/// What whoever runs a job decides about its plan.
+/// The planning options that the job runner supplies.
 package struct PlanOptions: Hashable, Sendable {
-    /// Subtasks of a stage; at least 1.
+    /// The number of subtasks per stage, at least 1.
     package let parallelism: Int
 
-    /// The job's memory limit, before the one in its definition; nil: the definition's, or
-    /// ``memoryStandardBytes``.
+    /// The job's memory limit, which overrides the one in its definition.
+    ///
+    /// If neither is set, ``memoryStandardBytes`` applies.
     package let memoryBytes: Int64?
 
-    /// What each of the job's tables may take at most; nil: its part of the job's limit.
+    /// The maximum size of each table.
+    ///
+    /// If nil, each table gets its share of the job's limit.
     package let tableBytes: Int64?
 
-    /// Whether lambdas may run as kernels; off, everything runs on the machine.
+    /// Whether lambdas may run as kernels.
+    ///
+    /// If false, everything runs on the virtual machine.
     package let kernelsEnabled: Bool
 
-    /// What `(param "name")` gives, as text; nil: not known when planning, so that calls of `param` stay.
+    /// The values that `(param "name")` returns.
+    ///
+    /// If nil, they are unknown at planning time and calls of `param` are kept.
     package let parameters: [String: String]?
 
     package static let memoryStandardBytes: Int64 = 1 << 30
@@ -33,8 +40,10 @@ package struct PlanOptions: Hashable, Sendable {
         self.parameters = parameters
     }
 
-    /// Partitions of a job that doesn't say: two for each subtask, so that an unlucky one doesn't hold up half of the
-    /// job, and at most 64, so that small jobs don't leave heaps of files.
+    /// The default number of partitions.
+    ///
+    /// There are two per subtask, so that one skewed partition does not delay half of the job. There are at most 64
+    /// unless there are more subtasks, so that small jobs do not create many files.
     package var partitionsStandard: Int {
         max(self.parallelism, min(2 * self.parallelism, Self.partitionsStandardLimit))
     }

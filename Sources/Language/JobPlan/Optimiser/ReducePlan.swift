@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// What runs before the shuffle, what travels through it, and what runs behind it.
+/// The plan for the combiner, the shuffle payload and the reduce function.
 struct ReducePlan {
     let combine: CombineFunction?
     let payload: ShufflePayload
@@ -61,7 +61,7 @@ struct ReducePlan {
         )
     }
 
-    /// The first aggregate whose partial states aren't kept.
+    /// Returns an obstacle for the first aggregate that has no partial state.
     private static func missingState(among aggregates: [AggregateCall]) -> RewriteObstacle? {
         guard let call = aggregates.first(where: { !$0.hasPartialState }) else { return nil }
         let what = call.input == nil ? call.kind.rawValue : "\(call.kind.rawValue) of a part of each value"
@@ -70,13 +70,14 @@ struct ReducePlan {
 }
 
 extension CombineFunction {
-    /// Whether combining first and then aggregating is the same as aggregating: `sum` of `sum`s.
+    /// Returns whether combining before aggregating gives the same result as aggregating alone, as with a `sum` of
+    /// `sum`s.
     fileprivate func isSame(as aggregates: [AggregateCall]) -> Bool {
         guard case .builtin(let builtin) = self, let kind = AggregateKind(builtin) else { return false }
         return !aggregates.isEmpty && aggregates.allSatisfy { $0.kind == kind && $0.input == nil }
     }
 
-    /// Where it runs, for people.
+    /// A human-readable description of where the combiner runs.
     fileprivate var placementText: String {
         let place =
             switch self {

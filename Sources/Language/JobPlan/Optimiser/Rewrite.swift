@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// What an optimiser pass did, or why it did nothing.
+/// A record of what an optimiser pass did, or why it did nothing.
 package struct Rewrite: Hashable, Sendable {
     package enum Name: String, CaseIterable, Sendable {
         case inlining = "inline"
@@ -17,10 +17,10 @@ package struct Rewrite: Hashable, Sendable {
     package let name: Name
     package let isApplied: Bool
 
-    /// One sentence without a full stop.
+    /// The explanation, as one sentence without a full stop.
     package let reason: String
 
-    /// What the reason is about; nil for the job as a whole.
+    /// The source range that the reason refers to, or nil for the whole job.
     package let range: SourceRange?
 
     package init(_ name: Name, isApplied: Bool, _ reason: String, at range: SourceRange? = nil) {

@@ -1,8 +1,8 @@
 import FluentSyntax
 
-/// What a job's map emits, as far as its program tells before anything runs.
+/// The shapes of the keys and values that a map function emits, as far as static analysis can determine them.
 package struct EmittedShapes: Sendable {
-    /// One of what is emitted as key anywhere; unknown where nothing can be told.
+    /// The union of the shapes of all emitted keys, or unknown if they cannot be determined.
     package let key: ValueShape
     package let value: ValueShape
 
@@ -11,7 +11,9 @@ package struct EmittedShapes: Sendable {
         self.value = value
     }
 
-    /// Looks at every `emit` of the map; in text a record is a string.
+    /// Analyses every `emit` in the map function.
+    ///
+    /// In the text format, a record is a string.
     package init(_ map: MapFunction, format: RecordFormat) {
         let closure = map.whole.closure
         var collector = EmissionCollector()
@@ -29,7 +31,7 @@ package struct EmittedShapes: Sendable {
     }
 }
 
-/// Walks through a map with what is known about its variables.
+/// A visitor that collects the emitted shapes of a map function while tracking the shapes of its variables.
 private struct EmissionCollector {
     var shapes: [Variable: ValueShape] = [:]
     var keys: [ValueShape] = []
@@ -57,7 +59,7 @@ private struct EmissionCollector {
         }
     }
 
-    /// The shape of what an expression evaluates to, if it doesn't fail.
+    /// Returns the shape of an expression's value, assuming that it does not fail.
     func shape(of expression: Expression) -> ValueShape {
         switch expression.kind {
         case .constant(let constant): constant.closures.isEmpty ? .constant(constant) : .unknown
@@ -114,7 +116,7 @@ private struct EmissionCollector {
 }
 
 extension ValueShape {
-    /// What the elements of a sequence of this shape are.
+    /// The shape of the elements of a sequence with this shape.
     fileprivate var element: ValueShape {
         switch self {
         case .list(let element): element

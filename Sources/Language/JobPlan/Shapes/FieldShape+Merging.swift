@@ -1,8 +1,10 @@
 extension FieldShape {
-    /// Names of fields that are told apart: where there are more, they are data, such as the ids of users.
+    /// The maximum number of distinct field names to track.
+    ///
+    /// Beyond it, the names are assumed to be data, such as user ids.
     private static let fieldLimit = 2_000
 
-    /// What this value and another one have in common.
+    /// Returns a shape that describes both this shape and `other`.
     package func merged(with other: FieldShape) -> FieldShape {
         switch (self, other) {
         case (.missing, let shape), (let shape, .missing): return shape
@@ -14,7 +16,9 @@ extension FieldShape {
         }
     }
 
-    /// The same with a field that a step adds; nil: nobody knows which.
+    /// Returns this shape with a field that a step adds.
+    ///
+    /// A nil `name` means that the field name is unknown.
     func adding(field name: String?) -> FieldShape {
         guard case .fields(var fields) = self else { return self }
         guard let name else { return .unknown }

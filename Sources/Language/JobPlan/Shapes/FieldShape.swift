@@ -1,18 +1,18 @@
 import FluentSyntax
 
-/// What is known of a value of a record: enough to tell text from numbers, and fields that are there from others.
+/// The inferred type of a record value, precise enough to distinguish text from numbers and to detect missing fields.
 package indirect enum FieldShape: Hashable, Sendable {
     case text
     case number
-    /// A record or a map in it, as the first records have them.
+    /// A record or nested map with the fields seen in the sampled records.
     case fields([String: FieldShape])
-    /// A list whose elements look so.
+    /// A list whose elements have this shape.
     case elements(FieldShape)
-    /// Nil wherever it was seen.
+    /// A value that was nil in every sampled record.
     case missing
-    /// A record under the names of a header, whose fields are text.
+    /// A CSV record with a header, whose fields are all text.
     case row
-    /// A list of text, as records without a header are.
+    /// A list of strings, such as a CSV record without a header.
     case texts
     case unknown
 
@@ -21,7 +21,7 @@ package indirect enum FieldShape: Hashable, Sendable {
         return first
     }
 
-    /// The same where it is a list.
+    /// This shape if it is a list, and otherwise unknown.
     fileprivate var asList: FieldShape {
         switch self {
         case .texts, .elements: self
@@ -29,7 +29,7 @@ package indirect enum FieldShape: Hashable, Sendable {
         }
     }
 
-    /// What the elements of a sequence are.
+    /// The shape of the elements of a sequence.
     var element: FieldShape {
         switch self {
         case .texts: .text
@@ -40,7 +40,7 @@ package indirect enum FieldShape: Hashable, Sendable {
 }
 
 extension Builtin {
-    /// What it answers for arguments of these shapes, as far as that is known.
+    /// Returns the shape of the builtin's result for arguments of the given shapes, if known.
     func shape(for arguments: [FieldShape]) -> FieldShape {
         switch self {
         case .get, .nth, .first, .second, .last:
@@ -64,7 +64,7 @@ extension Builtin {
         }
     }
 
-    /// Whether all of its arguments are numbers.
+    /// Whether all of the builtin's arguments must be numbers.
     var calculates: Bool {
         switch self {
         case .add, .subtract, .multiply, .divide, .quotient, .remainder, .modulo, .increment, .decrement, .absolute,
@@ -81,7 +81,7 @@ extension Builtin {
         }
     }
 
-    /// Whether it calls its first argument with each element of its second.
+    /// Whether the builtin calls its first argument with each element of its second.
     var callsWithElements: Bool {
         switch self {
         case .map, .filter, .flatMap, .any, .all, .sortBy, .groupBy, .forEachCall: true
@@ -91,9 +91,10 @@ extension Builtin {
 }
 
 extension FieldShape {
-    /// Of the records of a source; `format` is that of the job, for sources that don't say.
+    /// Infers the shape of the records of a source.
     ///
-    /// `definitions` are those of globals.
+    /// `format` is the job's format, which applies if the source has none. `definitions` contains the definitions of
+    /// globals.
     init(
         ofRecordsFrom source: Expression?,
         format: Expression?,
@@ -120,7 +121,7 @@ extension FieldShape {
     private static func record(ofCSV options: [JobForm.Option]) -> FieldShape {
         let others = options.filter { !["format", "header", "separator", "recursive", "folders"].contains($0.name) }
             .map(\.name)
-        // Its fields may be anything.
+        // Typed fields can have any shape.
         if others.contains("types") { return .unknown }
         switch options.first(where: { $0.name == "header" })?.value.constant {
         case .some(.boolean(true)): return .row

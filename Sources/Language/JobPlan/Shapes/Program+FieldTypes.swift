@@ -1,10 +1,11 @@
 package import FluentSyntax
 
 extension Program {
-    /// Warns where jobs take text of their records for numbers, ask a list for a name, or a record for a field that none has.
+    /// Returns warnings for jobs that use text as a number, access a list by field name, or read a field that no record
+    /// has.
     ///
-    /// Only what is certain is reported: fields of CSV are text, and other records hold what `sampler` finds in the first of
-    /// them. `parameters` are those of the command line.
+    /// Only definite mistakes are reported. CSV fields are assumed to be text, and other records to resemble those that
+    /// `sampler` reads. `parameters` contains the command-line parameters.
     package func mistakenFields(
         sampling sampler: (any RecordSampling)? = nil,
         parameters: [String: String] = [:]
@@ -22,13 +23,13 @@ extension Program {
     }
 }
 
-/// Looks at the functions of a job with what is known of its records.
+/// A checker that compares the functions of a job with the known shape of its records.
 private struct FieldCheck {
     private let job: JobForm
     private let known: KnownValues
     private let sampler: (any RecordSampling)?
 
-    /// Whose first records were looked at.
+    /// The resource whose first records were sampled.
     private var resource = ""
     private var shapes: [Variable: FieldShape] = [:]
     private var emitted: [FieldShape] = []
@@ -64,7 +65,7 @@ private struct FieldCheck {
         }
     }
 
-    /// What the records of the job look like.
+    /// Returns the shape of the job's records.
     private mutating func record() -> FieldShape {
         let source = self.option("input") ?? self.option("source")
         let format = self.option("format")
@@ -127,7 +128,7 @@ private struct FieldCheck {
         }
     }
 
-    /// What a field or function of a record gives.
+    /// Returns the shape that a field or function yields for a record.
     private mutating func shape(of function: Expression?, calledWith record: FieldShape) -> FieldShape {
         if case .constant(.keyword(let name)) = function?.kind, let function {
             if record == .texts { self.reportName(":\(name)", at: function.range) }
@@ -143,7 +144,7 @@ private struct FieldCheck {
 
     // MARK: Expressions
 
-    /// Looks at an expression and everything in it, once.
+    /// Checks an expression and each of its subexpressions once, and returns its shape.
     private mutating func shape(of expression: Expression) -> FieldShape {
         switch expression.kind {
         case .constant(.string): return .text
@@ -232,9 +233,9 @@ private struct FieldCheck {
         return FieldShape(ofRecordsFrom: sources.first, format: nil, isStream: true, self.definitions)
     }
 
-    // MARK: Reports
+    // MARK: Diagnostics
 
-    /// What a field of records that were looked at is; one that none of them has is reported.
+    /// Returns the shape of a field in the sampled records, and reports a field that none of them has.
     private mutating func field(
         at keys: [Expression],
         of record: FieldShape,
@@ -260,7 +261,7 @@ private struct FieldCheck {
         return shape == .missing ? .unknown : shape
     }
 
-    /// The names by which a map within a record is found, as far as the expression shows them.
+    /// Returns the path of field names that leads to a nested map, as far as the expression shows it.
     private static func path(to expression: Expression) -> [String] {
         guard case .builtin(.get, let arguments) = expression.kind,
             case .some(.field(let name)) = arguments[1].constant.flatMap(ElementKey.init)
@@ -280,7 +281,7 @@ private struct FieldCheck {
         )
     }
 
-    /// Another way to write the name, as `user_id` for `user-id`, or one that is typed much like it.
+    /// Returns a spelling variant of the name, such as `user_id` for `user-id`, or else a similar name.
     private static func nearest(to name: String, among names: [String]) -> String? {
         let letters = { (name: String) in name.lowercased().filter { $0.isLetter || $0.isNumber } }
         return names.first { letters($0) == letters(name) } ?? name.nearest(among: names)
@@ -307,7 +308,7 @@ private struct FieldCheck {
         }
     }
 
-    /// Text that is written in the program never equals a number.
+    /// Warns about a number that is compared with a string literal, which it can never equal.
     private mutating func checkTexts(_ arguments: [Expression], _ found: [FieldShape]) {
         guard let written = arguments.lazy.compactMap({ $0.constant?.optionText }).first else { return }
         for (argument, shape) in zip(arguments, found) where shape == .number && argument.constant == nil {
@@ -331,7 +332,7 @@ private struct FieldCheck {
         )
     }
 
-    /// - Returns: Whether a list is asked for a name, which was reported.
+    /// Reports a list that is accessed by field name, and returns whether it did so.
     private mutating func checkName(_ key: Expression) -> Bool {
         guard let constant = key.constant, case .some(.field) = ElementKey(constant) else { return false }
         self.reportName(ExpressionPrinter().text(key), at: key.range)
@@ -348,7 +349,7 @@ private struct FieldCheck {
     }
 
     private mutating func report(_ code: String, _ message: String, help: String, at range: SourceRange) {
-        // A function may serve twice, and a field be read in several places.
+        // A function may be used twice, and a field may be read in several places.
         let isKnown = self.diagnostics.contains { $0.code == code && ($0.range == range || $0.message == message) }
         guard !isKnown else { return }
         self.diagnostics.append(Diagnostic(.warning, code, message, help: help, at: range))

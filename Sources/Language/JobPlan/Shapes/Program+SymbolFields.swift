@@ -1,9 +1,9 @@
 package import FluentSyntax
 
 extension Program {
-    /// Warns of each `(get record 'user)`: a symbol never equals the name of a field.
+    /// The warnings for reads such as `(get record 'user)`, in which a symbol can never equal a field name.
     ///
-    /// Maps may have symbols as keys, which then stand elsewhere in the program too: of such symbols nothing is said.
+    /// Maps may have symbol keys, so there is no warning for a symbol that also occurs elsewhere in the program.
     package var symbolsAsFields: [Diagnostic] {
         var finder = SymbolFinder()
         for form in self.forms { finder.visitForm(form) }
@@ -21,12 +21,12 @@ extension Program {
     }
 }
 
-/// Finds symbols, and tells those that a map is asked for from others.
+/// A visitor that separates the symbols used as lookup keys from all other symbols.
 private struct SymbolFinder {
     private(set) var reads: [(symbol: String, range: SourceRange)] = []
     private(set) var others: Set<String> = []
 
-    /// Whether symbols are made of text.
+    /// Whether the program creates symbols from strings.
     private(set) var makesSymbols = false
 
     mutating func visitForm(_ form: Expression) {

@@ -1,14 +1,16 @@
 package import FluentSyntax
 
-/// Looks at the first records of sources, so that what a program reads can be held against them before it runs.
+/// A reader of the first records of a source, against which a program's field accesses are checked before it runs.
 package protocol RecordSampling {
-    /// - Returns: Nil where there is nothing to look at yet, or it can't be read, which the run says.
+    /// Returns a sample, or nil if the source has no data yet or is unreadable.
+    ///
+    /// The run itself reports read errors.
     func sample(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample?
 }
 
-/// What the first records of a source have in common.
+/// The common shape of the first records of a source.
 package struct RecordSample: Sendable {
-    /// Whose beginning was looked at.
+    /// The resource that was sampled.
     package let resource: String
     package let shape: FieldShape
 
@@ -18,14 +20,14 @@ package struct RecordSample: Sendable {
     }
 }
 
-/// Values of expressions that are known before a program runs.
+/// An evaluator of expressions whose values are known before a program runs.
 struct KnownValues {
     let definitions: [String: Expression]
 
-    /// Those of the command line.
+    /// The command-line parameters.
     let parameters: [String: String]
 
-    /// Nil where it isn't known.
+    /// Returns the value of an expression, or nil if it is not known statically.
     func value(of expression: Expression) -> Constant? {
         switch expression.kind {
         case .constant(let constant): return constant
@@ -54,7 +56,7 @@ struct KnownValues {
         return values.count == expressions.count ? values : nil
     }
 
-    /// What the records of a source look like; nil where it isn't known, or can't be looked at.
+    /// Samples the records of a source, or returns nil if the source is not known statically or cannot be read.
     func sample(
         _ source: Expression?,
         format: Expression?,

@@ -1,9 +1,9 @@
 package import CoreTypes
 package import FluentSyntax
 
-/// What is known about a value before anything runs: enough to make values like it.
+/// The statically known type of a value, with enough detail to generate similar values.
 package indirect enum ValueShape: Hashable, Sendable {
-    /// Exactly this.
+    /// Exactly this value.
     case constant(Constant)
     case integer
     case float
@@ -11,7 +11,7 @@ package indirect enum ValueShape: Hashable, Sendable {
     case number
     case string
     case boolean
-    /// A list of so many values, each with its own shape.
+    /// A list of fixed length in which each element has its own shape.
     case tuple([ValueShape])
     case list(ValueShape)
     case map([Entry])
@@ -29,14 +29,14 @@ package indirect enum ValueShape: Hashable, Sendable {
         }
     }
 
-    /// One of several, each named once.
+    /// Returns the union of several shapes, without duplicates.
     package static func any(of shapes: [ValueShape]) -> ValueShape {
         var distinct: [ValueShape] = []
         for shape in shapes where !distinct.contains(shape) { distinct.append(shape) }
         return distinct.count == 1 ? distinct[0] : .anyOf(distinct)
     }
 
-    /// Whether nothing about it is left open.
+    /// Whether the shape has no unknown parts.
     package var isKnown: Bool {
         switch self {
         case .constant, .integer, .float, .number, .string, .boolean: true
@@ -47,7 +47,7 @@ package indirect enum ValueShape: Hashable, Sendable {
         }
     }
 
-    /// The shape with everything that is left open filled in.
+    /// Returns this shape with every unknown part replaced by `shape`.
     package func filled(with shape: ValueShape) -> ValueShape {
         switch self {
         case .unknown: shape
@@ -59,7 +59,7 @@ package indirect enum ValueShape: Hashable, Sendable {
         }
     }
 
-    /// What people call values of the shape: `integer`, `[string number]`.
+    /// A human-readable name, such as `integer` or `[string number]`.
     package var name: String {
         switch self {
         case .constant(let constant): ExpressionPrinter().text(constant)
@@ -79,11 +79,13 @@ package indirect enum ValueShape: Hashable, Sendable {
 }
 
 extension ValueShape {
-    /// Made-up lists are shorter than this.
+    /// The exclusive upper bound on the length of generated lists.
     private static let listCountLimit = 4
     private static let words = ["", "a", "b", "ab", "ba", "word", "Word", "é", "a b", "10", "9", "-1"]
 
-    /// A value of the shape: mostly a small one, negative ones and zeros among them; floats are finite.
+    /// Generates a random value of this shape.
+    ///
+    /// Numbers are mostly small and may be negative or zero, and floats are finite.
     package func makeValue(_ random: inout SplitMix64) -> Constant {
         switch self {
         case .constant(let constant): constant
@@ -109,7 +111,7 @@ extension ValueShape {
         }
     }
 
-    /// Quarters, which binary fractions hold exactly, and tenths, which they don't.
+    /// Generates a float, including quarters, which are exact in binary, and tenths, which are not.
     private static func float(_ random: inout SplitMix64) -> Double {
         switch random.next(in: 0..<10) {
         case 0..<5: Double(random.next(in: -40..<41)) / 4

@@ -1,22 +1,28 @@
 internal import FluentSyntax
 
-/// Windows that follow the clocks of a time zone.
+/// A window that is aligned to the wall clock of a time zone.
 package struct ClockWindow: Hashable, Sendable {
     package enum Length: Hashable, Sendable {
-        /// Milliseconds on the clock: 24 hours are a day, however long it takes.
+        /// Wall-clock milliseconds.
+        ///
+        /// 24 hours means one calendar day, whatever its actual length.
         case span(Int64)
         case months(Int64)
     }
 
     package let length: Length
 
-    /// By how much later on the clock each of them begins, in milliseconds.
+    /// The wall-clock offset of the start of each window, in milliseconds.
     package let offset: Int64
 
-    /// How many of these lengths a window has; one begins with each of them.
+    /// The window size as a multiple of `length`.
+    ///
+    /// A new window starts every `length`.
     package let count: Int64
 
-    /// Such as `Europe/Berlin`; whoever compiles the stream has its rules.
+    /// The name of the time zone, such as `Europe/Berlin`.
+    ///
+    /// The stream compiler resolves its rules.
     package let zone: String
 
     package init(length: Length, offset: Int64, zone: String, count: Int64 = 1) {
@@ -28,7 +34,7 @@ package struct ClockWindow: Hashable, Sendable {
 }
 
 extension ClockWindow {
-    /// `1 d`, `3 months`; `7 d, one every 1 d`.
+    /// The length as text, such as `1 d`, `3 months` or `7 d, one every 1 d`.
     var lengthText: String {
         switch self.length {
         case .span(let size):
@@ -41,10 +47,10 @@ extension ClockWindow {
 }
 
 extension WindowSpecification {
-    /// Monday, 5 January 1970: spans that are written in weeks begin on such a day.
+    /// Monday, 5 January 1970, to which windows measured in weeks are aligned.
     private static let firstMonday: Int64 = 4 * 86_400_000
 
-    /// The windows of a `sliding-window` that follows a clock; nil where it doesn't.
+    /// Creates the specification of a `sliding-window` with a time zone, and fails if it has none.
     init?(slidingByClock call: ConnectorCall) {
         let spans = call.arguments.compactMap { TimeSpan.milliseconds(of: $0) }
         guard let zone = call.option("zone")?.optionText, spans.count == 2 else { return nil }
@@ -52,7 +58,7 @@ extension WindowSpecification {
         self = .clock(ClockWindow(length: .span(spans[1]), offset: offset, zone: zone, count: spans[0] / spans[1]))
     }
 
-    /// The windows of a `tumbling-window` whose values are right.
+    /// Creates the specification of a `tumbling-window` whose arguments have been validated.
     init?(tumbling call: ConnectorCall) {
         guard let value = call.arguments.first else { return nil }
         let offset = call.option("offset").flatMap { TimeSpan.milliseconds(of: $0) } ?? 0

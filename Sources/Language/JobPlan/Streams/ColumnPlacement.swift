@@ -1,9 +1,9 @@
 import FluentSyntax
 
-/// Makes the map of a stream emit what the aggregates of its reduce are over, instead of a value of which they take parts.
+/// A pass that makes a stream's map function emit the inputs of the aggregates instead of the whole value.
 ///
-/// What is moved into the map runs for records that a window may never see, late ones, so it moves only where it can't
-/// fail.
+/// Code that is moved into the map also runs for late records that never reach a window, so it is moved only if it
+/// cannot fail.
 struct ColumnPlacement {
     struct Columns {
         let map: WholeMap
@@ -17,7 +17,7 @@ struct ColumnPlacement {
     private let format: RecordFormat
     private let context: Inliner.Context
 
-    /// Why the columns can't be placed.
+    /// The reason why the columns cannot be moved into the map.
     private(set) var obstacle: RewriteObstacle?
 
     init(_ calls: [AggregateCall], map: WholeMap, format: RecordFormat, context: Inliner.Context) {
@@ -27,7 +27,7 @@ struct ColumnPlacement {
         self.context = context
     }
 
-    /// - Returns: Nil where there is an ``obstacle``.
+    /// Returns the columns, or nil if there is an ``obstacle``.
     mutating func placed() -> Columns? {
         let inputs = self.distinctInputs
         let counted = self.calls.filter { $0.kind == .count }.compactMap(\.input)
@@ -41,7 +41,7 @@ struct ColumnPlacement {
             types: self.context.types
         )
         guard let map = emissions.rewritten(in: self.context) else {
-            // Nothing is read of the values that are emitted: shipping them does no harm.
+            // The aggregates need no part of the emitted values, so it is safe to shuffle them unchanged.
             if self.calls.allSatisfy({ $0.input == nil }) { return self.unchanged(inputs) }
             self.obstacle = emissions.obstacle
             return nil
@@ -69,7 +69,9 @@ struct ColumnPlacement {
         )
     }
 
-    /// What the aggregates that read values are over, each once; nil: the value as it is.
+    /// The distinct inputs of the aggregates that read values.
+    ///
+    /// A nil element denotes the value itself.
     private var distinctInputs: [Closure?] {
         var inputs: [Closure?] = []
         for call in self.calls where call.kind != .count {

@@ -1,18 +1,20 @@
 import FluentSyntax
 
-/// Replaces the value of every `emit` of a map by columns that are computed of it.
+/// A rewriter that replaces the value of every `emit` in a map function with columns computed from it.
 struct EmissionRewriting {
-    /// Lambdas of one parameter, without effects and captures; nil: the value itself.
+    /// The column functions, which have one parameter and no side effects or captures.
+    ///
+    /// A nil element denotes the value itself.
     private let columns: [Closure?]
 
-    /// Lambdas of which nothing is shipped, but which mustn't fail either.
+    /// The functions whose results are not shuffled, but which also must not fail.
     private let checked: [Closure]
     private let map: WholeMap
     private let types: [Variable: StaticType]
     private let mapsAtStart: Set<Variable>
     private var renaming: VariableRenaming
 
-    /// The first reason why it can't be done.
+    /// The first reason why the rewrite is impossible.
     private(set) var obstacle: RewriteObstacle?
 
     init(
@@ -30,7 +32,7 @@ struct EmissionRewriting {
         self.renaming = VariableRenaming(nextID: map.closure.largestVariableID + 1)
     }
 
-    /// The map with its emissions replaced, inlined again; nil where there is an ``obstacle``.
+    /// Returns the rewritten and re-inlined map function, or nil if there is an ``obstacle``.
     mutating func rewritten(in context: Inliner.Context) -> WholeMap? {
         let closure = self.map.closure
         if (closure.captured + Array(closure.globals.values)).contains(where: { $0.emits([]) }) {
@@ -48,9 +50,11 @@ struct EmissionRewriting {
         self.obstacle = self.obstacle ?? RewriteObstacle(reason, at: range)
     }
 
-    // MARK: Walking
+    // MARK: Traversal
 
-    /// Of `known` variables a field was read before, so that reading another can't fail.
+    /// Rewrites an expression.
+    ///
+    /// A field has already been read from each `known` variable, so reading another cannot fail.
     private mutating func rewritten(_ expression: Expression, _ known: Set<Variable>) -> Expression {
         guard self.obstacle == nil else { return expression }
         switch expression.kind {
@@ -123,11 +127,11 @@ struct EmissionRewriting {
         return prelude.isEmpty ? emission : Expression(.let(prelude, body: emission), range: range)
     }
 
-    /// A value as its readers find it.
+    /// An emitted value in the form in which the column functions read it.
     private enum Parts {
         /// An expression that may be evaluated any number of times.
         case whole(Expression)
-        /// A map or a list as it is written, of such expressions.
+        /// The elements of a map or list literal, each of which may be evaluated any number of times.
         case elements([(key: ElementKey, value: Expression)])
     }
 
@@ -154,7 +158,7 @@ struct EmissionRewriting {
         return Expression(.variable(variable), range: value.range)
     }
 
-    /// Whether every column only takes elements out of the value.
+    /// Whether every column only reads elements of the value.
     private var readsElements: Bool {
         (self.columns.compactMap { $0 } + self.checked).allSatisfy { column in
             let lambda = column.lambda
@@ -163,7 +167,7 @@ struct EmissionRewriting {
         } && !self.columns.contains { $0 == nil }
     }
 
-    /// Whether the value is written as a list, and a column asks it for a name.
+    /// Returns whether the value is a list literal that a column accesses by field name.
     private func failsOnList(_ value: Expression) -> Bool {
         value.isList
             && (self.columns.compactMap { $0 } + self.checked).contains { column in
@@ -193,7 +197,7 @@ struct EmissionRewriting {
 }
 
 extension Constant {
-    /// Whether a function in it emits.
+    /// Returns whether the constant contains a function that emits.
     fileprivate func emits(_ seen: Set<SourceRange>) -> Bool {
         switch self {
         case .builtin(let builtin): builtin == .emit
@@ -206,7 +210,9 @@ extension Constant {
 }
 
 extension Closure {
-    /// Whether it, or a function that it knows, emits; `seen` are functions that are being looked into.
+    /// Returns whether the closure, or a function that it refers to, emits.
+    ///
+    /// `seen` contains the functions being visited.
     fileprivate func emits(_ seen: Set<SourceRange>) -> Bool {
         guard !seen.contains(self.lambda.range) else { return false }
         let isEmitting = self.lambda.body.containsAny { expression in

@@ -1,10 +1,12 @@
 package import FluentSyntax
 
-/// The key and the headers that a sink gives its messages: `:keep-key`, `:keep-headers` and `:headers`.
+/// The options that determine the key and headers of a sink's messages: `:keep-key`, `:keep-headers` and `:headers`.
 package struct MessageOptions: Sendable {
     package enum HeaderValue: Sendable {
         case text([UInt8])
-        /// The value of this field of the record; the header is left out if the value is nil.
+        /// The value of this field of the record.
+        ///
+        /// The header is omitted if the value is nil.
         case field([UInt8])
     }
 
@@ -14,14 +16,16 @@ package struct MessageOptions: Sendable {
         case named([[UInt8]])
     }
 
-    /// Whether a message has the key of its source message, and not that of a keyed stage.
+    /// Whether a message keeps the key of its source message instead of the key of a keyed stage.
     package var keepsKey = false
     package var keptHeaders = KeptHeaders.nothing
     package var headers: [(name: [UInt8], value: HeaderValue)] = []
 
     package init() {}
 
-    /// `isRekeyed` says whether a keyed stage or a window precedes the sink.
+    /// Reads the options of a sink.
+    ///
+    /// `isRekeyed` is true if a keyed stage or a window precedes the sink.
     init(_ sink: ConnectorCall?, isRekeyed: Bool) {
         guard let sink, sink.isKafkaTopic else { return }
         self.keepsKey = if case .boolean(let keeps)? = sink.option("keep-key") { keeps } else { !isRekeyed }
@@ -38,7 +42,7 @@ package struct MessageOptions: Sendable {
         }
     }
 
-    /// Whether anything of the source message is needed.
+    /// Whether the key or headers of the source message are needed.
     package var usesSource: Bool { self.keepsKey || self.keptHeaders != .nothing }
 }
 

@@ -1,6 +1,6 @@
 package import FluentSyntax
 
-/// A step of a processor before its window, evaluated.
+/// An evaluated step of a processor, before its window.
 enum ProcessingStep {
     enum FunctionKind {
         case filter
@@ -8,12 +8,14 @@ enum ProcessingStep {
         case flatMap
     }
 
-    /// What an `enrich` looks up.
+    /// The lookup that an `enrich` performs.
     struct Enrichment {
         let table: ConnectorCall
         let key: RecordFunction
 
-        /// The field that gets what was found; nil: its fields become the record's.
+        /// The field that receives the matching row.
+        ///
+        /// If nil, the row's fields are merged into the record.
         let name: String?
         let dropsMissing: Bool
         let range: SourceRange
@@ -21,7 +23,7 @@ enum ProcessingStep {
 
     case function(FunctionKind, RecordFunction)
     case enrich(Enrichment)
-    /// Records for which the function holds go to a side output too; nil: all.
+    /// Copies the records that satisfy the predicate to a side output, or all records if there is no predicate.
     case side(String, RecordFunction?, SourceRange)
 
     var function: RecordFunction? {
@@ -33,14 +35,14 @@ enum ProcessingStep {
     }
 }
 
-/// A sink that a stream writes to beside its output.
+/// A sink that a stream writes to in addition to its main output.
 package struct SideOutput: Sendable {
-    /// What it is called in checkpoints: the same as long as the program calls it so.
+    /// The name from the program, which identifies the output in checkpoints.
     package let name: String
     package let sink: ConnectorCall
     package let format: RecordFormat
 
-    /// The most side outputs of one stream.
+    /// The maximum number of side outputs of one stream.
     static let countLimit = 64
 }
 
@@ -81,7 +83,7 @@ extension JobOptionReader {
         }
     }
 
-    /// The side outputs of a stream: those of its steps, or of its `:sides`.
+    /// Returns the side outputs of a stream, from its steps or from its `:sides`.
     mutating func sides() -> [SideOutput] {
         var found: [(name: String, value: Constant, option: String)] = []
         if let processor = self.form.processor {
@@ -127,7 +129,7 @@ extension JobOptionReader {
 }
 
 extension SideOutput {
-    /// Whether a directory of the state can be called so.
+    /// Returns whether `text` is valid as the name of a state directory.
     fileprivate static func isName(_ text: String) -> Bool {
         let allowed: (UInt8) -> Bool = { byte in
             switch byte {

@@ -1,21 +1,25 @@
 import FluentSyntax
 
-/// Some steps of a processor, and what becomes of a record behind them.
+/// A run of consecutive processor steps, and the key and value that are emitted after them.
 struct RecordMapping {
     let steps: ArraySlice<ProcessingStep>
 
-    /// What is emitted as the key: nil where there are no keys.
+    /// The emitted key.
+    ///
+    /// If the group has no keys, nil is emitted.
     let group: RecordGroup
 
-    /// Where a join follows: ``group`` is the key of left records, and what is emitted is whether it is a right one, and the
+    /// The sides of the join that follows, if any.
+    ///
+    /// In that case ``group`` is the key of left records, and the emitted value is a right-side flag followed by the
     /// record.
     let sides: JoinSides?
 
-    /// What is emitted of the record; nil: the record itself.
+    /// The columns that are emitted, or nil to emit the record itself.
     let columns: [RecordFunction]?
     let range: SourceRange
 
-    /// A function of a record that emits.
+    /// The map function, which takes a record and emits the results.
     var map: Closure {
         var builder = MapBuilder(self, isTrace: false)
         return builder.map()
@@ -28,7 +32,7 @@ struct RecordMapping {
     }
 }
 
-/// Writes the map of a processor.
+/// A builder of the map function of a processor.
 private struct MapBuilder {
     private let mapping: RecordMapping
     private var captured: [(variable: Variable, closure: Closure)] = []
@@ -92,12 +96,12 @@ private struct MapBuilder {
         }
     }
 
-    /// The value for a record that does not pass the first of these steps.
+    /// Returns the result for a record that the first of `steps` drops.
     private func dropped(before steps: ArraySlice<ProcessingStep>, at range: SourceRange) -> Expression {
         .constant(self.isTrace ? .integer(Int64(self.mapping.steps.count - steps.count)) : .nil, at: range)
     }
 
-    /// Looks the record's value up in a table, and goes on with the record and what was found.
+    /// Builds a table lookup, followed by the remaining steps on the enriched record.
     private mutating func body(
         _ enrichment: ProcessingStep.Enrichment,
         _ steps: ArraySlice<ProcessingStep>,
@@ -114,7 +118,7 @@ private struct MapBuilder {
             let field = Expression(.constant(.keyword(name)), range: range)
             joined = Expression(.builtin(.assoc, arguments: [known, field, found]), range: range)
         } else {
-            // What the record has itself stays.
+            // The record's own fields take precedence.
             let merged = Expression(.builtin(.merge, arguments: [found, known]), range: range)
             joined = Expression(.if(condition: found, then: merged, else: known), range: range)
         }
@@ -156,7 +160,7 @@ private struct MapBuilder {
         }
         let result = Expression(kind, range: function.range)
         guard self.isTrace, step == .flatMap else { return result }
-        // The element that passes most steps counts, and an empty list stops here.
+        // Use the element that passes the most steps. An empty list stops at this step.
         let all = Expression(
             .builtin(.cons, arguments: [self.dropped(before: steps, at: function.range), result]),
             range: function.range
@@ -171,7 +175,7 @@ private struct MapBuilder {
             ? Expression(.list(keys), range: range) : keys.first ?? Expression(.constant(.nil), range: range)
     }
 
-    /// What each side emits, chosen by the name of the source.
+    /// Builds the emission for each side of a join, selected by the source name.
     private mutating func emission(of record: Variable, _ sides: JoinSides) -> Expression {
         let range = self.mapping.range
         let isLeft = sides.leftSources.map { name in

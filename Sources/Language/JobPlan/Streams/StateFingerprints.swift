@@ -4,7 +4,7 @@ import FluentSyntax
 ///
 /// Checkpoints store the hashes, so they must not depend on the positions or the names of local variables.
 struct StateFingerprints {
-    /// The most dependencies that are recorded for an operator.
+    /// The maximum number of dependencies that are recorded for an operator.
     private static let countLimit = 1_000
 
     private let parameters: [String: String]
@@ -67,7 +67,8 @@ struct StateFingerprints {
         self.texts["the parameter \(name)", default: []].insert(self.parameters[name] ?? fallback ?? "")
     }
 
-    /// The text of a function, in which its own variables are numbered and captured ones have their position.
+    /// Returns a canonical text of a function, in which local variables are numbered and captures are identified by
+    /// position.
     static func text(of lambda: Lambda) -> String {
         let whole = lambda.with(parameters: lambda.captured + lambda.parameters, body: lambda.body)
         var renaming = VariableRenaming(nextID: 0)
@@ -81,7 +82,9 @@ struct StateFingerprints {
 }
 
 extension StreamProcessing {
-    /// For each operator with state, the functions that compute its keys and values; filters do not.
+    /// The functions that compute the keys and values of each stateful operator.
+    ///
+    /// Filters are excluded.
     var stateInputs: [String: [Closure]] {
         var inputs: [String: [Closure]] = [:]
         var upstream: [Closure] = []
@@ -114,7 +117,7 @@ extension StreamProcessing {
 }
 
 extension RecordFunction {
-    /// A function that calls this one if it has a name, so that a named function counts as a dependency itself.
+    /// A closure that refers to this function by name if it has one, so that a named function is itself a dependency.
     fileprivate var asClosure: Closure {
         let closure = self.closure(named: "record")
         guard !closure.lambda.name.isEmpty else { return closure }

@@ -1,10 +1,10 @@
 package import FluentSyntax
 
-/// Consecutive steps of a processor, in the form that tells which of them drops a record.
+/// Consecutive processor steps, in a form that identifies the step that drops a record.
 struct StepTrace: Sendable {
     let steps: [StepProbe.Step]
 
-    /// As ``RecordMapping/trace``; nil if no step can drop a record.
+    /// The function from ``RecordMapping/trace``, or nil if no step can drop a record.
     let function: Closure?
 
     init(_ steps: ArraySlice<ProcessingStep>, range: SourceRange) {
@@ -22,17 +22,17 @@ struct StepTrace: Sendable {
     }
 }
 
-/// What the engine checks on a sample of the records of a map, so that `weir why` can explain missing output.
+/// The checks that the engine runs on a sample of a map's records, so that `weir why` can explain missing output.
 package struct StepProbe: Sendable {
     package struct Step: Sendable {
         package let name: String
         package let range: SourceRange
 
-        /// Whether it can drop a record.
+        /// Whether the step can drop a record.
         package let drops: Bool
     }
 
-    /// The most fields that are checked, because a set of them is one word.
+    /// The maximum number of fields to check, so that a set of them fits in one machine word.
     package static let fieldLimit = 64
 
     /// The fields that the map reads without a default.
@@ -41,8 +41,9 @@ package struct StepProbe: Sendable {
     /// The steps of a processor, or the `:map` of a streaming job.
     package let steps: [Step]
 
-    /// Returns the number of steps that a record passes; nil if one step at most can drop records, or if calling the
-    /// steps a second time would repeat an effect.
+    /// A function that returns the number of steps that a record passes.
+    ///
+    /// It is nil if at most one step can drop records, or if running the steps again would repeat a side effect.
     package let trace: Closure?
 
     init(_ map: WholeMap, trace: StepTrace?, parameters: [String: String]?) {

@@ -1,13 +1,13 @@
 package import FluentSyntax
 
 extension StreamDefinition {
-    /// Checks the evaluated options of a form.
+    /// Validates the evaluated options of a form.
     ///
     /// - Parameters:
-    ///   - form: A streaming job or a stream processor; says which options were written, and where.
+    ///   - form: A streaming job or a stream processor, which provides the written options and their source ranges.
     ///   - values: The value of each option, by its name without the colon.
-    ///   - range: The whole form.
-    /// - Throws: All problems at once.
+    ///   - range: The source range of the whole form.
+    /// - Throws: An error that contains all problems found.
     package init(
         form: JobForm,
         values: [String: Constant],
@@ -21,7 +21,7 @@ extension StreamDefinition {
 }
 
 extension JobOptionReader {
-    /// - Returns: Nil where something that can't be left out is missing or wrong.
+    /// Returns the definition, or nil if a required option is missing or invalid.
     mutating func streamDefinition() -> StreamDefinition? {
         let kind = self.form.kind
         self.checkNames()
@@ -110,7 +110,7 @@ extension JobOptionReader {
 
     // MARK: Windows
 
-    /// Whether it is a processor whose records go to the sink as they are.
+    /// Whether the form is a processor without a window, whose records go directly to the sink.
     private var isWindowless: Bool { self.form.processor.map { !$0.hasWindow } ?? false }
 
     private mutating func window() -> (specification: WindowSpecification, hasSlide: Bool)? {
@@ -145,7 +145,7 @@ extension JobOptionReader {
         }
     }
 
-    /// The value of an option that takes the call of a setting, its own values checked.
+    /// Returns the setting call that is the value of an option, after validating its arguments.
     private mutating func setting(
         _ option: String,
         noun: String,

@@ -1,45 +1,56 @@
 package import FluentSyntax
 
-/// What a `define-streaming-job` or `define-stream-processor` form says, evaluated and checked: what the planner starts from.
+/// An evaluated and validated `define-streaming-job` or `define-stream-processor` form, which is the input to the
+/// planner.
 package struct StreamDefinition: Sendable {
     package let name: String
     package let kind: JobForm.Kind
     package let input: ConnectorCall
 
-    /// Nil: whatever is emitted goes to standard output.
+    /// The sink, or nil to write to standard output.
     package let output: ConnectorCall?
 
-    /// Its parameter is the record, or its two are the key and the record; it emits a key and the record's
-    /// ``columnCount`` values: that value itself where it is one, a list of them where there are more, nil where there are none.
+    /// The map function, which takes either a record or a key and a record.
+    ///
+    /// It emits a key and ``columnCount`` values. A single value is emitted as it is, several as a list, and none as
+    /// nil.
     package let map: Closure
     package let columnCount: Int
 
-    /// A builtin or a closure of one parameter, the list of values: it may run, but needn't.
+    /// A builtin or a closure that takes a list of values.
+    ///
+    /// It is not guaranteed to run.
     package let combiner: Constant?
 
-    /// The keyed stages between ``map`` and the window, or the sink, in their order; ``map`` feeds the first of them.
+    /// The keyed stages between ``map`` and the window or sink, in order.
     package let stages: [StreamStage]
 
-    /// What becomes of a key and window; nil where there is no window.
+    /// The function that computes the result for a key and window, or nil if there is no window.
     ///
-    /// Of a `define-stream-processor` what it emits is the group, a list of keys or nil, and the output record, a map that
-    /// has the fields of the group too.
+    /// In a `define-stream-processor`, it emits the group (a list of keys, or nil) and the output record, a map that
+    /// includes the group's fields.
     package let reduce: WindowReduce?
 
-    /// Nil: what comes behind the last of ``stages``, of which there is one then, goes to the sink.
+    /// The window.
+    ///
+    /// If nil, there is at least one stage, and the output of the last one goes to the sink.
     package let window: WindowSpecification?
 
-    /// What the records of a window are grouped by: equal texts mean equal groups.
+    /// A canonical description of the grouping key of the window.
+    ///
+    /// Equal strings mean equal groupings.
     package let grouping: String
     package let settings: Settings
 
-    /// The whole form.
+    /// The source range of the whole form.
     package let range: SourceRange
 
-    /// What the options were evaluated to, by their names: with the program's source all that another process needs.
+    /// The evaluated options by name.
+    ///
+    /// Another process can rebuild the definition from these and the program source.
     package internal(set) var optionValues: [String: Constant] = [:]
 
-    /// For each operator with state, by its name in checkpoints, the functions that compute its keys and values.
+    /// The functions that compute the keys and values of each stateful operator, by the operator's name in checkpoints.
     var stateInputs: [String: [Closure]] = [:]
 
     /// For a processor, the steps before the first keyed stage and after each of them.
@@ -79,122 +90,137 @@ package struct StreamDefinition: Sendable {
 
     /// The options that have defaults.
     package struct Settings: Sendable {
-        /// From a record to its event time in milliseconds since 1970; nil: the time its source gives it.
+        /// The function that returns a record's event time in milliseconds since 1970.
+        ///
+        /// If nil, the source provides the time.
         package var time: Closure?
 
-        /// Milliseconds by which a record may come behind a later one; nil: what its source is known for.
+        /// The maximum time in milliseconds by which a record may be out of order.
+        ///
+        /// If nil, the source's default applies.
         package var outOfOrdernessBound: Int64?
 
-        /// Milliseconds of silence after which a split that is at its end no longer holds time back.
+        /// The idle time in milliseconds after which a fully read split no longer holds back the watermark.
         package var idleAfter: Int64 = 10_000
 
-        /// Milliseconds by which a split may be ahead of the one that is furthest behind; nil: any.
+        /// The maximum time in milliseconds by which a split may run ahead of the slowest one, or nil for no limit.
         package var driftLimit: Int64?
 
-        /// Milliseconds by which a record may be ahead of the clock and still move event time.
+        /// The maximum time in milliseconds by which a record may be ahead of the clock and still advance event time.
         package var futureLimit: Int64 = 86_400_000
 
-        /// Milliseconds behind a window's end in which records still change its result.
+        /// The time in milliseconds after the end of a window during which late records still update its result.
         package var allowedLateness: Int64 = 0
         package var trigger = TriggerSpecification()
 
-        /// Whether the slide of the window wasn't given: it is ``WindowSpecification/slideStandard(ofSize:)``.
+        /// Whether the slide of the window was omitted and defaults to ``WindowSpecification/slideStandard(ofSize:)``.
         package var hasStandardSlide = false
 
-        /// Where records go that come too late; nil: they are only counted.
+        /// The sink for records that arrive too late.
+        ///
+        /// If nil, they are only counted.
         package var late: ConnectorCall?
 
-        /// Where `alert` writes; nil: JSON lines on standard output.
+        /// The sink for `alert`.
+        ///
+        /// If nil, alerts are written to standard output as JSON lines.
         package var alerts: ConnectorCall?
-        /// Where functions and steps write beside the output.
+        /// The side outputs that functions and steps write to.
         package var sides: [SideOutput] = []
         package var format = RecordFormat.json
         package var sinkFormat = RecordFormat.text
         package var onError = ErrorPolicy.fail
 
-        /// At least ``JobDefinition/memoryMinimumBytes``; nil leaves it to whoever runs the job.
+        /// The memory budget, at least ``JobDefinition/memoryMinimumBytes``.
+        ///
+        /// If nil, the job runner chooses it.
         package var memoryBytes: Int64?
 
         package init() {}
     }
 }
 
-/// How a stream is cut into windows; times in milliseconds.
+/// The way in which a stream is divided into windows.
+///
+/// Times are in milliseconds.
 package enum WindowSpecification: Hashable, Sendable {
-    /// `size` > 0; windows begin at multiples of it, moved by `0 ..< size`.
+    /// Windows that start at multiples of a positive `size`, shifted by an `offset` in `0 ..< size`.
     case tumbling(size: Int64, offset: Int64)
-    /// The same by the clock of a time zone.
+    /// Windows that are aligned to the wall clock of a time zone.
     case clock(ClockWindow)
-    /// A window of `size` begins every `slide` > 0 milliseconds; `slide` may be larger than `size`.
+    /// Windows of length `size` that start every `slide` milliseconds.
+    ///
+    /// `slide` is positive and may exceed `size`.
     case sliding(size: Int64, slide: Int64)
-    /// Ends when a key had no record for `gap` > 0.
+    /// A window that ends when its key has had no record for `gap`, which is positive.
     case session(gap: Int64)
-    /// Every `slide` records of a key, its newest `count`.
+    /// The newest `count` records of a key, after every `slide` records.
     case count(count: Int64, slide: Int64)
-    /// Everything, until the end of the input.
+    /// A single window that lasts until the end of the input.
     case global
 
-    /// A tenth of the size, at least a millisecond.
+    /// Returns the default slide, which is a tenth of the size but at least one millisecond.
     package static func slideStandard(ofSize size: Int64) -> Int64 { max(size / 10, 1) }
 }
 
-/// When a window's result is given before and behind the watermark's passing its end.
+/// The conditions under which a window fires before and after the watermark passes its end.
 package struct TriggerSpecification: Hashable, Sendable {
-    /// Every so many milliseconds of the clock, while records come.
+    /// The interval between early firings in wall-clock milliseconds, while records are arriving.
     package var earlyMilliseconds: Int64?
 
-    /// Every so many records of a key and window.
+    /// The number of records per key and window between early firings.
     package var earlyCount: Int64?
 
-    /// Whether each late record that is allowed fires its window again at once; otherwise late ones are gathered until the
-    /// watermark moves.
+    /// Whether each accepted late record fires its window again immediately.
+    ///
+    /// Otherwise late records are batched until the watermark advances.
     package var firesOnEachLateRecord = true
 
     package init() {}
 }
 
-/// What becomes of the values of a key and window.
+/// The function that computes a result from the values of a key and window.
 package enum WindowReduce: Sendable {
-    /// Two parameters: the key and the sequence of its values, in the order they came.
+    /// A function of the key and the sequence of its values in arrival order.
     case general(Closure)
-    /// At least one; the closure's parameters are the key, then one for each result.
+    /// One or more aggregates, and a function that takes the key and the result of each aggregate.
     case aggregates([WindowAggregate], result: Closure)
 }
 
-/// One aggregate over a column of what the map emits.
+/// An aggregate over one column of the map function's output.
 package struct WindowAggregate: Hashable, Sendable {
     package enum Function: Hashable, Sendable {
         case count
         case countDistinct
-        /// HyperLogLog.
+        /// An approximate distinct count that uses HyperLogLog.
         case countDistinctApproximate
         case sum
         case min
         case max
         case mean
-        /// By event time; of equal times the one that came first or last.
+        /// `first` and `last` compare event times, and break ties by arrival order.
         case first
         case last
-        /// A list, in the order they came.
+        /// A list of the values in arrival order.
         case collect
-        /// The largest so many, largest first.
+        /// The given number of largest values, in descending order.
         case top(Int)
-        /// 0…1.
+        /// The quantile at a fraction from 0 to 1.
         case quantile(Double)
     }
 
     package let function: Function
 
-    /// Which of the emitted values it takes; nil: the record as such, for `count`.
+    /// The index of the input column, or nil if `count` counts the records themselves.
     package let column: Int?
 
-    /// What that value is, in the words of the program; nil: the record as such, or the value that a job emits.
+    /// The input as source text, or nil if the input is the record itself or the value that a job emits.
     package let input: String?
 
-    /// Whether a nil is left out, as a record without that field is; otherwise it is a value like others.
+    /// Whether nil values, such as those of missing fields, are ignored instead of being aggregated.
     package let skipsNil: Bool
 
-    /// The call: where its errors happened.
+    /// The source range of the call, at which its errors are reported.
     package let range: SourceRange
 
     package init(_ function: Function, column: Int?, input: String? = nil, skipsNil: Bool, range: SourceRange) {

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// What a stream does with its records, however it was written.
+/// The functions of a stream, in a form that is common to streaming jobs and processors.
 struct StreamFunctions {
     let map: Closure
     let columnCount: Int
@@ -8,16 +8,16 @@ struct StreamFunctions {
     var stages: [StreamStage] = []
     let reduce: WindowReduce?
 
-    /// As ``StreamDefinition/grouping``.
+    /// See ``StreamDefinition/grouping``.
     let grouping: String
 
-    /// As in ``StreamDefinition``.
+    /// See ``StreamDefinition``.
     var stateInputs: [String: [Closure]] = [:]
     var traces: [StepTrace] = []
 }
 
 extension JobOptionReader {
-    /// Those of a `define-streaming-job`.
+    /// Returns the functions of a `define-streaming-job`.
     mutating func jobFunctions() -> StreamFunctions? {
         let map = self.closure("map", parameterCounts: 1...2, isRequired: true)
         let reduce = self.closure("reduce", parameterCounts: 2...2, isRequired: false)
@@ -35,7 +35,7 @@ extension JobOptionReader {
         )
     }
 
-    /// What stands for a reduce that isn't there: each value is emitted under its key.
+    /// Returns the default reduce function, which emits each value under its key.
     private static func passingReduce(at range: SourceRange) -> Closure {
         let (key, values, value) = (
             Variable(id: 0, name: "key"), Variable(id: 1, name: "values"), Variable(id: 2, name: "value")
@@ -50,7 +50,7 @@ extension JobOptionReader {
         return Closure(lambda: lambda, captured: [], globals: [:])
     }
 
-    /// Those that the clauses of a `define-stream-processor` amount to.
+    /// Builds the functions from the clauses of a `define-stream-processor`.
     mutating func functions(of form: ProcessorForm) -> StreamFunctions? {
         let problemCount = self.problems.count
         let steps = form.steps.indices.compactMap { self.step(form.steps[$0], at: $0) }
@@ -113,7 +113,7 @@ extension JobOptionReader {
         return WindowAggregate.Function(aggregate.function, parameter: parameter)
     }
 
-    /// A function of a record, or the field that a keyword stands for.
+    /// Returns the value of an option that must be a function of a record or a keyword that names a field.
     mutating func recordFunction(_ option: String, label: String) -> RecordFunction? {
         guard let value = self.values[option], value != .nil else { return nil }
         let place = self.place(of: option)

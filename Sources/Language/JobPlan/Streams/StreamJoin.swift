@@ -1,15 +1,19 @@
 package import FluentSyntax
 
-/// What a `join` does with two records of a key.
+/// The interval and the function with which a `join` pairs two records of the same key.
 package struct StreamJoin: Sendable {
-    /// Milliseconds by which the right record is later than the left one, at least and at most.
+    /// The minimum time in milliseconds by which the right record follows the left one.
+    ///
+    /// `to` is the maximum.
     package let from: Int64
     package let to: Int64
 
-    /// Two parameters, the left and the right record; nil hands nothing on.
+    /// A function of the left and the right record.
+    ///
+    /// If it returns nil, nothing is emitted.
     package let function: Closure
 
-    /// The clause.
+    /// The source range of the clause.
     package let range: SourceRange
 
     package init(from: Int64, to: Int64, function: Closure, range: SourceRange) {
@@ -21,24 +25,30 @@ package struct StreamJoin: Sendable {
     }
 }
 
-/// Which records a join takes for which side; the key of the left one is that of its stage.
+/// The assignment of sources to the two sides of a join.
+///
+/// The key of the left side is the key of the stage.
 struct JoinSides {
-    /// The clause has these names, and the sources have those that ``sourceNames`` tells.
+    /// The name of the left side in the clause.
+    ///
+    /// ``sourceNames`` gives the names of the sources.
     let left: String
     let right: String
 
-    /// What `source-name` tells of a left record, at least one; all other records are of the right side.
+    /// The values of `source-name` for left records, of which there is at least one.
+    ///
+    /// All other records belong to the right side.
     let leftSources: [String]
     let rightGroup: RecordGroup
 
-    /// Whether a source belongs to the side of this name: it is called so, or is a part of a union that is.
+    /// Returns whether a source belongs to a side, because it has that name or is part of a union with that name.
     static func includes(_ source: String, in side: String) -> Bool {
         source == side || source.hasPrefix(side + ":")
     }
 }
 
 extension JobOptionReader {
-    /// The sides of a join; nil after a problem.
+    /// Returns the sides of a join, or nil after an error.
     mutating func joinSides(_ stage: ProcessorForm.Stage, at index: Int) -> JoinSides? {
         guard let join = stage.join else { return nil }
         let options = (0..<join.rightKeyCount).map { ProcessorForm.rightKeyOption(index, $0) }
@@ -76,13 +86,13 @@ extension JobOptionReader {
         self.problems.append(Diagnostic(.error, "option-value", message, help: help, at: stage.range))
     }
 
-    /// What the program calls each source of the stream; empty where it has no name.
+    /// The name of each source of the stream, with an empty string for an unnamed source.
     private var sourceNames: [String] {
         guard case .some(.connector(let call)) = self.values[self.form.kind.sourceOption] else { return [] }
         return StreamSourceCall.parts(of: call).map(\.name)
     }
 
-    /// The interval and the function of a join; nil after a problem.
+    /// Returns the interval and the function of a join, or nil after an error.
     mutating func join(_ stage: ProcessorForm.Stage, at index: Int) -> StreamJoin? {
         let to = self.offset(at: index, "to")
         let from = self.offset(at: index, "from") ?? 0
@@ -121,7 +131,9 @@ extension JobOptionReader {
         return nil
     }
 
-    /// The right record with the fields of the left one over its own.
+    /// Returns the default join function, which merges both records.
+    ///
+    /// Fields of the left record take precedence.
     private static func merging(at range: SourceRange) -> Closure {
         let (left, right) = (Variable(id: 0, name: "left"), Variable(id: 1, name: "right"))
         let arguments = [right, left].map { Expression(.variable($0), range: range) }

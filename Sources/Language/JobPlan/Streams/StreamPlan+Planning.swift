@@ -1,7 +1,9 @@
 import FluentSyntax
 
 extension StreamPlan {
-    /// Plans a stream: a pure function of its arguments.
+    /// Plans a stream.
+    ///
+    /// The result depends only on the arguments.
     package init(_ definition: StreamDefinition, options: PlanOptions) {
         let inlining = StreamInlining(definition, parameters: options.parameters)
         let (wholeMap, keyRewrite) = MapPlan.withoutUnusedKey(WholeMap(inlining.map))
@@ -41,14 +43,16 @@ extension StreamPlan {
     }
 }
 
-/// The functions of a stream with everything they know at planning time built in.
+/// The functions of a stream after inlining everything that is known at planning time.
 struct StreamInlining {
     let map: Closure
     let time: Closure?
     let stages: [StreamStage]
     let reduce: WindowReduce?
 
-    /// How the map was inlined: what is added to it later is inlined the same way.
+    /// The context in which the map function was inlined.
+    ///
+    /// Code that is added to it later is inlined in the same context.
     let mapContext: Inliner.Context
     let rewrites: [Rewrite]
 
@@ -91,7 +95,7 @@ struct StreamInlining {
             reduceContext.sequences = [reduce.lambda.parameters[1]]
             self.reduce = .general(inlined(reduce, "reduce", reduceContext))
         case .aggregates(let aggregates, let result):
-            // Made by the planner itself: there is nothing to say about it.
+            // The planner generated this function, so its rewrites are not reported.
             let inlined = Inliner.inlined(result, role: "reduce", in: reduceContext).closure
             self.reduce = .aggregates(aggregates, result: inlined)
         }
@@ -99,9 +103,9 @@ struct StreamInlining {
     }
 }
 
-/// The fields that the map and the time of a stream read, where they read nothing else.
+/// The field projection of a stream, which applies if its map and time functions read only named fields.
 struct StreamProjection {
-    /// Those of the map, then those of the time; nil: whole records.
+    /// The fields of the map function followed by those of the time function, or nil for whole records.
     let fields: [ProjectedField]?
     let map: MapFunction
     let time: TimeFunction?

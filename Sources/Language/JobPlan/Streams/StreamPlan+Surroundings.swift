@@ -1,22 +1,24 @@
 import FluentSyntax
 
 extension StreamPlan {
-    /// Whether a function of its records asks for anything beside them: tables, side outputs, the message, its source.
+    /// Whether the map or time function needs more than the record itself: tables, side outputs, the message or its
+    /// source.
     package var usesSurroundings: Bool {
         self.map.whole.closure.uses(\.isAboutRecord, []) || self.time?.whole.uses(\.isAboutRecord, []) ?? false
     }
 }
 
 extension JobDefinition {
-    /// Whether a function looks up in a table.
+    /// Whether any function performs a table lookup.
     var looksUp: Bool {
         self.map.uses({ $0 == .lookup }, []) || self.reduce?.uses({ $0 == .lookup }, []) ?? false
     }
 }
 
 extension Closure {
-    /// Whether it calls such a builtin itself, or a function that it knows does; `seen` are functions that are being looked
-    /// into.
+    /// Returns whether the closure, or a function that it refers to, uses a matching builtin.
+    ///
+    /// `seen` contains the functions being visited.
     func uses(_ isMeant: (Builtin) -> Bool, _ seen: Set<SourceRange>) -> Bool {
         let inner = seen.union([self.lambda.range])
         let isUser = self.lambda.body.containsAny { expression in

@@ -4,33 +4,41 @@ package import FluentSyntax
 package struct StreamPlan: Sendable {
     package let definition: StreamDefinition
 
-    /// Which fields of a record are decoded, where only fields are read: those of the map first, then those of the time.
+    /// The decode step.
+    ///
+    /// If fields are projected, those of the map function come first, followed by those of the time function.
     package let decode: DecodeStep
 
-    /// The map, inlined and folded: over fields where ``decode`` has them.
+    /// The map function after inlining and constant folding.
+    ///
+    /// It takes fields if ``decode`` projects them.
     ///
     /// It emits a key and ``columnCount`` values, as ``StreamDefinition/map`` does.
     package let map: MapFunction
 
-    /// How many values the map emits beside the key: those that ``reduce`` reads, where they are aggregates.
+    /// The number of values that the map function emits with the key.
+    ///
+    /// If ``reduce`` consists of aggregates, these are their inputs.
     package let columnCount: Int
 
-    /// The time, over the ``timeFieldCount`` last fields where ``decode`` has them.
+    /// The event time function.
+    ///
+    /// If ``decode`` projects fields, it takes the last ``TimeFunction/fieldCount`` of them.
     package let time: TimeFunction?
 
-    /// The stages behind the map, their functions inlined.
+    /// The stages after the map function, with their functions inlined.
     package let stages: [StreamStage]
 
-    /// The reduce, with aggregates where they were recognised; nil where there is no window.
+    /// The reduce function, converted to aggregates if they were recognised, or nil if there is no window.
     package let reduce: WindowReduce?
 
-    /// What the passes did.
+    /// The record of the optimisation passes.
     package let rewrites: [Rewrite]
 
-    /// The diagnosis of the map, then of the map of each stage.
+    /// The diagnostic probes for the map function and then for the map of each stage.
     package internal(set) var probes: [StepProbe] = []
 
-    /// For each operator with state, a hash of each parameter and definition on which its keys and values depend.
+    /// A hash of each parameter and definition on which the keys and values of a stateful operator depend, by operator.
     package internal(set) var fingerprints: [String: [String: UInt64]] = [:]
 
     package init(
@@ -55,13 +63,13 @@ package struct StreamPlan: Sendable {
 
 /// The `:time` of a stream.
 package struct TimeFunction: Sendable {
-    /// Over fields, one parameter each; nil where the whole record is needed.
+    /// The function with one parameter per field, or nil if it needs the whole record.
     package let overFields: Closure?
 
-    /// How many parameters ``overFields`` has.
+    /// The number of parameters of ``overFields``.
     package let fieldCount: Int
 
-    /// Over the record: for those that aren't maps too.
+    /// The function of the whole record, which also accepts records that are not maps.
     package let whole: Closure
 
     package init(overFields: Closure?, fieldCount: Int, whole: Closure) {

@@ -1,17 +1,17 @@
 import FluentSyntax
 
-/// A function of a record, as a processor's clauses and `:time` take it.
+/// A function of a record, as used by `:time` and the clauses of a processor.
 struct RecordFunction {
     enum Kind: Hashable {
         /// Reads this field.
         case field(String)
-        /// One parameter.
+        /// A closure with one parameter.
         case closure(Closure)
     }
 
     let kind: Kind
 
-    /// Where it was written.
+    /// The source range of the function.
     let range: SourceRange
 
     init(_ kind: Kind, range: SourceRange) {
@@ -19,7 +19,7 @@ struct RecordFunction {
         self.range = range
     }
 
-    /// As a function of its own.
+    /// Returns the function as a closure.
     func closure(named name: String) -> Closure {
         guard case .field(let field) = self.kind else {
             guard case .closure(let closure) = self.kind else { preconditionFailure("there are two kinds") }
@@ -32,12 +32,14 @@ struct RecordFunction {
     }
 }
 
-/// What records are grouped by.
+/// The keys that records are grouped by.
 struct RecordGroup {
-    /// Each with what an output record calls it; none: all records are one group.
+    /// The key functions with their output field names.
+    ///
+    /// If there are none, all records form one group.
     let keys: [(name: String, function: RecordFunction)]
 
-    /// Whether the group is a list of them, also where it is only one.
+    /// Whether the group key is a list, even if it has only one element.
     let isList: Bool
 
     static let none = RecordGroup(keys: [], isList: false)
@@ -48,11 +50,13 @@ struct StreamProcessing {
     struct Aggregate {
         let name: String
         let function: WindowAggregate.Function
-        /// Nil: it only counts.
+        /// The input, or nil if the aggregate only counts records.
         let input: RecordFunction?
         let range: SourceRange
 
-        /// What is shipped of a record for it: a function that `count` is given is a predicate, and what it refuses is nil.
+        /// The column that is shuffled for this aggregate.
+        ///
+        /// A function passed to `count` is a predicate, and yields nil for the records that it rejects.
         fileprivate var column: RecordFunction? {
             guard self.function == .count, let input = self.input, case .closure(let closure) = input.kind else {
                 return self.input
@@ -63,7 +67,8 @@ struct StreamProcessing {
                 .if(condition: body, then: .constant(yes, at: body.range), else: .constant(no, at: body.range)),
                 range: body.range
             )
-            // Closures of one place are taken for one function: this one is another than that of `(sum F)`.
+            // Closures are identified by source range, so use a different range to distinguish this one from the `F` in
+            // `(sum F)`.
             let lambda = Lambda(
                 name: closure.lambda.name,
                 parameters: closure.lambda.parameters,
@@ -78,10 +83,10 @@ struct StreamProcessing {
     /// A keyed stage among the steps.
     struct Stage {
         let operation: StreamStage.Operation
-        /// How many of the steps stand before it.
+        /// The number of steps that precede the stage.
         let stepCount: Int
         let group: RecordGroup
-        /// Of a join.
+        /// The sides, if the stage is a join.
         let sides: JoinSides?
         let operatorID: String?
         let range: SourceRange
@@ -91,14 +96,14 @@ struct StreamProcessing {
     let steps: [ProcessingStep]
     let stages: [Stage]
 
-    /// What the records of a window are grouped by.
+    /// The grouping key of the window.
     let group: RecordGroup
 
-    /// None: there is no window.
+    /// The aggregates, or an empty array if there is no window.
     let aggregates: [Aggregate]
     let range: SourceRange
 
-    /// The inputs of the aggregates, each once.
+    /// The distinct inputs of the aggregates.
     private var columns: [RecordFunction] {
         var columns: [RecordFunction] = []
         for input in self.aggregates.compactMap(\.column) where !columns.contains(where: { $0.kind == input.kind }) {
@@ -107,8 +112,10 @@ struct StreamProcessing {
         return columns
     }
 
-    /// A map that feeds the first stage, what feeds those behind it, and at last either the group and the columns of a
-    /// window, whose reduce emits the group and a map of everything, or nil and the record.
+    /// The functions of the processor, with one map function before each stage and one after the last.
+    ///
+    /// With a window, the last map emits the group and the columns, and the reduce emits the group and the output
+    /// record. Without a window, the last map emits nil and the record.
     var functions: StreamFunctions {
         let stages = self.stages.isEmpty && self.aggregates.isEmpty ? [self.passing] : self.stages
         let starts = [0] + stages.map(\.stepCount)
@@ -140,7 +147,7 @@ struct StreamProcessing {
         )
     }
 
-    /// What stands between the steps and the sink where nothing else does.
+    /// The pass-through stage that precedes the sink if there is no other stage and no window.
     private var passing: Stage {
         Stage(
             operation: .pass,
@@ -164,7 +171,7 @@ struct StreamProcessing {
         }
     }
 
-    /// Emits the group, and a map of its fields, the aggregates and the window.
+    /// The function that emits the group and a map of the group's fields, the aggregates and the window bounds.
     private var result: Closure {
         let key = Variable(id: 0, name: "group")
         let results = self.aggregates.enumerated().map { Variable(id: $0 + 1, name: $1.name) }
@@ -189,7 +196,7 @@ struct StreamProcessing {
 }
 
 extension StreamProcessing.Stage {
-    /// As the planner has it: `map` is what its records come to next.
+    /// Returns the planned stage, whose output is passed to `map`.
     fileprivate func planned(before map: (Closure, Int)) -> StreamStage {
         StreamStage(
             self.operation,
@@ -218,7 +225,7 @@ extension StreamProcessing.Stage {
 }
 
 extension RecordGroup {
-    /// A text that is equal for groups that are the same in the same words.
+    /// A canonical string that is equal for groups that are written the same way.
     fileprivate var text: String {
         let keys = self.keys.map { $0.function.text }.joined(separator: " ")
         return self.isList ? "[\(keys)]" : keys
@@ -226,7 +233,7 @@ extension RecordGroup {
 }
 
 extension RecordFunction {
-    /// A text that is equal for functions that do the same in the same words.
+    /// A canonical string that is equal for functions that are written the same way.
     var text: String {
         switch self.kind {
         case .field(let name): ":\(name)"
@@ -245,7 +252,7 @@ extension Expression {
         return Expression(.builtin(.get, arguments: [record, field]), range: range)
     }
 
-    /// What a map emits beside the key: the one value, a list of several, or nil for none.
+    /// Builds the value that a map function emits: a single value, a list of several, or nil for none.
     static func columns(_ values: [Expression], at range: SourceRange) -> Expression {
         switch values.count {
         case 0: Expression(.constant(.nil), range: range)

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// What a stream keeps of a key and window, and what its map ships for that.
+/// The plan for the state that a stream keeps per key and window, and for the values that its map function emits.
 struct StreamReducePlan {
     let map: WholeMap
     let columnCount: Int
@@ -35,7 +35,7 @@ struct StreamReducePlan {
     private struct Placed {
         let map: WholeMap
         let columnCount: Int
-        /// Nil: the values themselves are needed.
+        /// The aggregated reduce function, or nil if the raw values are needed.
         let reduce: WindowReduce?
         let rewrites: [Rewrite]
     }
@@ -77,7 +77,7 @@ struct StreamReducePlan {
         }
     }
 
-    /// A reduce that doesn't care what its values are, only that there are some.
+    /// Returns a count-only form of a reduce function that never reads its values, and nil for any other.
     private static func counting(_ reduce: Closure) -> WindowReduce? {
         let lambda = reduce.lambda
         guard lambda.body.useCount(of: lambda.parameters[1]) == 0 else { return nil }

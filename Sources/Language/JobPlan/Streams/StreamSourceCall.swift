@@ -1,28 +1,32 @@
 package import FluentSyntax
 
-/// One source of a stream: its only one, or a part of a `union`.
+/// One source of a stream, which is either its only source or a part of a `union`.
 package struct StreamSourceCall: Sendable {
-    /// What the program calls it, empty where it has no name: `eu` in `(union … :eu SOURCE)`, `eu:cards` where that source
-    /// is a union with `:cards`.
+    /// The name of the source, or an empty string if it has none.
+    ///
+    /// The name is `eu` in `(union … :eu SOURCE)`, and `eu:cards` if that source is itself a union with the part
+    /// `:cards`.
     package let name: String
 
-    /// No union.
+    /// The source call, which is never a union.
     package let call: ConnectorCall
 }
 
 extension StreamDefinition {
-    /// The sources that it reads, in the order of the program.
+    /// The sources of the stream, in program order.
     package var sources: [StreamSourceCall] { StreamSourceCall.parts(of: self.input) }
 }
 
 extension StreamSourceCall {
-    /// The constructor of several sources as one.
+    /// The name of the call that combines several sources into one.
     static let union = "union"
 
-    /// The most sources that one stream reads.
+    /// The maximum number of sources of one stream.
     static let countLimit = 256
 
-    /// What a source consists of; anything in a union that is no source is left out.
+    /// Flattens a source into its parts.
+    ///
+    /// Elements of a union that are not sources are omitted.
     static func parts(of call: ConnectorCall, name: String = "") -> [StreamSourceCall] {
         guard call.name == Self.union else { return [StreamSourceCall(name: name, call: call)] }
         let plain = call.arguments.compactMap(\.call).flatMap { Self.parts(of: $0, name: name) }
@@ -35,7 +39,7 @@ extension StreamSourceCall {
 }
 
 extension JobOptionReader {
-    /// The format that all sources of a stream have.
+    /// Returns the record format, which must be the same for all sources of a stream.
     mutating func streamFormat(of input: ConnectorCall) -> RecordFormat {
         let fallback = self.values["format"]
         guard input.name == StreamSourceCall.union else {
@@ -55,7 +59,7 @@ extension JobOptionReader {
         return first
     }
 
-    /// Reports what is in a union, and no source.
+    /// Reports the elements of a union that are not sources.
     private mutating func checkUnion(_ union: ConnectorCall) {
         for value in union.arguments + union.options.map(\.value) {
             guard let call = value.call else {
@@ -73,7 +77,7 @@ extension JobOptionReader {
 }
 
 extension Constant {
-    /// The call of a source or sink that it is.
+    /// The constant as a source or sink call, or nil if it is not one.
     fileprivate var call: ConnectorCall? {
         guard case .connector(let call) = self, StreamSetting(rawValue: call.name) == nil else { return nil }
         return call

@@ -1,9 +1,9 @@
 import FluentSyntax
 
 extension JobOptionReader {
-    /// A keyed stage of a processor.
+    /// Reads a keyed stage of a processor.
     ///
-    /// - Returns: Nil after a problem.
+    /// Returns nil after an error.
     mutating func stage(_ stage: ProcessorForm.Stage, at index: Int) -> StreamProcessing.Stage? {
         let problemCount = self.problems.count
         let keyOptions = (0..<stage.keyCount).map { ProcessorForm.stageOption(index, "key \($0)") }
@@ -72,7 +72,7 @@ extension JobOptionReader {
         return nil
     }
 
-    /// What a stage is called in checkpoints: stays the same when other clauses come and go.
+    /// Returns the name of a stage in checkpoints, which is stable when other clauses are added or removed.
     private mutating func stageName(
         of stage: ProcessorForm.Stage,
         at index: Int,
@@ -98,7 +98,7 @@ extension JobOptionReader {
             }
             return name
         }
-        // There is one at most.
+        // A processor has at most one join, so its name is unique.
         if let join = stage.join { return Self.standardName(.join, [join.left, join.right]) }
         let name = Self.standardName(stage.kind, self.keyNames(keyOptions))
         let earlier = others.filter { other in

@@ -1,36 +1,45 @@
 package import FluentSyntax
 
-/// A stage of a stream between what reads and its window or sink.
+/// A stage of a stream between the source and the window or sink.
 package struct StreamStage: Sendable {
     package enum Operation: Sendable {
-        /// Every record goes on.
+        /// Passes every record on.
         case pass
-        /// Of the records of a key whose event times are less than so many milliseconds apart only the first goes on.
+        /// Passes on only the first of the records of a key whose event times are less than `within` milliseconds
+        /// apart.
         case deduplicate(within: Int64)
         case process(ProcessFunctions)
-        /// Its records are lists of whether they are of the right side, and the record.
+        /// Joins two sides.
+        ///
+        /// Each input is a list of a right-side flag and the record.
         case join(StreamJoin)
     }
 
     package let operation: Operation
 
-    /// Whether records come to it by key; otherwise they stay with the subtask that made them.
+    /// Whether records are partitioned by key for this stage.
+    ///
+    /// Otherwise they stay in the subtask that produced them.
     package let isKeyed: Bool
 
-    /// What it is called in checkpoints, unlike any other of the stream; nil where it keeps nothing.
+    /// The name of the stage in checkpoints, which is unique within the stream, or nil if the stage has no state.
     package let operatorID: String?
 
-    /// What its state means: stages with equal texts, and no others, can read each other's.
+    /// A description of the stage's state.
+    ///
+    /// Two stages can read each other's state only if their shapes are equal.
     package let shape: String
 
-    /// What becomes of the records that it hands on: emits a key and ``columnCount`` values, as ``StreamDefinition/map``.
+    /// The function applied to the stage's output.
+    ///
+    /// Like ``StreamDefinition/map``, it emits a key and ``columnCount`` values.
     package let map: Closure
     package let columnCount: Int
 
-    /// Where it was written.
+    /// The source range of the stage.
     package let range: SourceRange
 
-    /// What it does with records whose key is nil.
+    /// The policy for records whose key is nil.
     package let nilKeys: NilKeyPolicy
 
     package init(
@@ -65,13 +74,16 @@ package struct StreamStage: Sendable {
     }
 }
 
-/// What `deduplicate` and `join` do with a record whose key, or a part of it, is nil: the option `:nil-key`.
+/// The value of `:nil-key`, which determines how `deduplicate` and `join` treat a record whose key is nil or contains
+/// nil.
 package enum NilKeyPolicy: Sendable {
-    /// The default: as ``match``, but the records are counted and reported.
+    /// The default, which behaves like ``match`` but also counts and reports the records.
     case report
     /// Nil is a key like any other.
     case match
-    /// The record passes without being compared; a join calls its function with nil for the other side.
+    /// The record is passed on without comparison.
+    ///
+    /// A join calls its function with nil for the other side.
     case pass
     case drop
 }
@@ -84,15 +96,15 @@ extension Closure {
     }
 }
 
-/// What a `process` does with the records and timers of a key.
+/// The functions with which a `process` stage handles the records and timers of a key.
 package struct ProcessFunctions: Sendable {
-    /// One parameter, the record; it emits nil and a record.
+    /// The event handler, which takes the record and emits records with a nil key.
     package let onEvent: Closure
 
-    /// Its parameters are the time that was set and, optionally, the timer's name.
+    /// The timer handler, which takes the scheduled time and, optionally, the timer's name.
     package let onTimer: Closure?
 
-    /// Milliseconds of event time behind the last write after which a state is gone; nil: never.
+    /// The event time in milliseconds after the last write at which a key's state expires, or nil if it never does.
     package let timeToLive: Int64?
 
     package init(onEvent: Closure, onTimer: Closure?, timeToLive: Int64?) {

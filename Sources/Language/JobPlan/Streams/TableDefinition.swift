@@ -1,22 +1,22 @@
 package import FluentSyntax
 
-/// What a `(table SOURCE :key :field)` says: records that functions look up by one of their fields.
+/// An evaluated `(table SOURCE :key :field)`, whose records functions look up by one field.
 package struct TableDefinition: Sendable {
     package let source: ConnectorCall
     package let format: RecordFormat
 
-    /// The field by whose value records are found.
+    /// The field by which records are looked up.
     package let key: String
 
-    /// What it may take; nil leaves that to whoever runs the job.
+    /// The memory budget of the table.
+    ///
+    /// If nil, the job runner chooses it.
     package let memoryBytes: Int64?
 
     package static let constructor = "table"
     static let usage = "(table (distributed-files \"products.csv\" :format (csv :header true)) :key :id)"
 
-    /// Checks the evaluated arguments of a call.
-    ///
-    /// - Throws: All problems at once.
+    /// Validates the evaluated arguments of a call, and throws an error that contains all problems found.
     package init(_ call: ConnectorCall) throws(JobDefinitionError) {
         let form = JobForm(kind: .streamingJob, name: Self.constructor, options: [])
         var values: [String: Constant] = [:]

@@ -1,8 +1,11 @@
 package import FluentSyntax
 
-/// The lambdas of a program by where they stand: how two processes that have its source speak of one.
+/// An index of a program's lambdas by source position, which lets processes with the same source refer to the same
+/// lambda.
 package struct LambdaIndex: Sendable {
-    /// Variables are numbered as the program is lowered: the same everywhere.
+    /// The identity of a lambda.
+    ///
+    /// Variable ids are assigned during lowering, so they are the same in every process.
     struct Place: Hashable {
         let range: SourceRange
         let parameters: [Int]

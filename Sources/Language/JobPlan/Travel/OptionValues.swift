@@ -1,12 +1,12 @@
 package import FluentSyntax
 package import WireFormat
 
-/// The evaluated options of a job as bytes, for a process that has the program's source.
+/// A codec for the evaluated options of a job, for sending them to a process that has the program source.
 ///
-/// Lambdas travel as the place where they stand, with what they captured: whoever reads them compiles them for itself, and knows
-/// what `(now)` or the results of an earlier job were when the job was defined.
+/// A lambda is encoded as its source position and its captured values. The receiver compiles it locally, and sees the
+/// values that `(now)` or the results of an earlier job had when the job was defined.
 package struct OptionValues: Sendable {
-    /// As deep as values of the machine may be, and their closures.
+    /// The maximum nesting depth, which covers the deepest values and closures that the virtual machine allows.
     private static let depthLimit = 1_024
 
     private let index: LambdaIndex
@@ -23,7 +23,9 @@ package struct OptionValues: Sendable {
 
     // MARK: Writing
 
-    /// - Throws: A function doesn't stand in the program.
+    /// Encodes option values.
+    ///
+    /// Throws if a function is not part of the program.
     package func encode(_ values: [String: Constant]) throws(MessageError) -> [UInt8] {
         var writer = MessageWriter()
         try self.write(values, to: &writer)
@@ -114,7 +116,9 @@ package struct OptionValues: Sendable {
 
     // MARK: Reading
 
-    /// - Throws: The bytes are no values, or none of this program.
+    /// Decodes option values.
+    ///
+    /// Throws if the bytes are malformed or belong to a different program.
     package func decode(_ bytes: [UInt8]) throws(MessageError) -> [String: Constant] {
         var reader = MessageReader(bytes)
         let values = try self.readValues(from: &reader, depth: 0)

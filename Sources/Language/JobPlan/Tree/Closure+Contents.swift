@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Expression {
-    /// The names of globals that it refers to, also inside of lambdas, in the order of evaluation.
+    /// The names of the globals that the expression refers to, including those inside lambdas, in evaluation order.
     var globalNames: [String] {
         if case .global(let name) = self.kind { return [name] }
         var names: [String] = []
@@ -12,7 +12,7 @@ extension Expression {
 }
 
 extension Constant {
-    /// The functions in it.
+    /// The closures that the constant contains.
     package var closures: [Closure] {
         switch self {
         case .function(let closure): [closure]
@@ -25,12 +25,12 @@ extension Constant {
 }
 
 extension Closure {
-    /// The globals that it names itself, or that its captured functions do.
+    /// The globals that the closure or its captured functions refer to.
     package var reachableGlobalNames: [String] {
         self.lambda.body.globalNames + self.captured.flatMap(\.closures).flatMap(\.reachableGlobalNames)
     }
 
-    /// The largest id of all its variables and those of the functions it knows.
+    /// The largest variable id in the closure and in the functions that it refers to.
     var largestVariableID: Int {
         let inner = (self.captured + Array(self.globals.values)).flatMap(\.closures).map(\.largestVariableID)
         return max(self.lambda.largestVariableID, inner.max() ?? 0)

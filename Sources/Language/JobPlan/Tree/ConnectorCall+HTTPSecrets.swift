@@ -1,7 +1,7 @@
 internal import FluentSyntax
 
 extension ConnectorCall {
-    /// The call as plans show it: the headers of an `http-sink` and the path and query of its URL are masked.
+    /// The call as displayed in plans, with the headers of an `http-sink` and the path and query of its URL masked.
     ///
     /// The path of a webhook is often its only credential.
     var withoutHTTPSecrets: ConnectorCall {

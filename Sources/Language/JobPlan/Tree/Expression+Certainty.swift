@@ -1,9 +1,9 @@
 import FluentSyntax
 
 extension Expression {
-    /// The direct subexpressions that are evaluated whenever the expression is, unless an earlier one fails.
+    /// The direct subexpressions that are always evaluated with the expression, unless an earlier one fails.
     ///
-    /// Inside of `attempt` nothing is certain: a failure there is caught, and what is seen of it would change.
+    /// An `attempt` has none, because moving a failure out of it would change whether the failure is caught.
     var certainChildren: [Expression] {
         switch self.kind {
         case .constant, .variable, .global, .lambda, .attempt, .defineJob: []

@@ -1,9 +1,11 @@
 import FluentSyntax
 
 extension Expression {
-    /// Whether evaluating it can do anything but return a value, fail, or not end.
+    /// Whether evaluating the expression can have a side effect.
     ///
-    /// Calls of unknown functions count, and so does everything that happens inside of its lambdas.
+    /// Failure and non-termination are not side effects.
+    ///
+    /// Calls of unknown functions, and side effects inside nested lambdas, are included.
     var hasEffects: Bool {
         self.containsAny { expression in
             switch expression.kind {
@@ -17,7 +19,8 @@ extension Expression {
         }
     }
 
-    /// Whether it is a function whose body is visible, so that effects are seen there, or a keyword.
+    /// Whether the expression is a keyword, a pure builtin, or a lambda, whose body is checked for side effects
+    /// separately.
     private var isPureFunction: Bool {
         switch self.kind {
         case .lambda, .constant(.keyword): true

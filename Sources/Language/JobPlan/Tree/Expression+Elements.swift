@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension Expression {
-    /// The variables of which a field is read whenever the expression is evaluated.
+    /// The variables from which a field is always read when the expression is evaluated.
     var fieldOwners: Set<Variable> {
         var owners: Set<Variable> = []
         if case .builtin(.get, let arguments) = self.kind, case .variable(let owner) = arguments[0].kind,
@@ -13,7 +13,7 @@ extension Expression {
         return owners
     }
 
-    /// Whether it is written as a map or a list.
+    /// Whether the expression is a map or list literal.
     var isCollection: Bool {
         switch self.kind {
         case .map, .list, .constant(.map), .constant(.list): true
@@ -21,7 +21,7 @@ extension Expression {
         }
     }
 
-    /// Whether it is written as a list.
+    /// Whether the expression is a list literal.
     var isList: Bool {
         switch self.kind {
         case .list, .constant(.list): true
@@ -29,7 +29,7 @@ extension Expression {
         }
     }
 
-    /// Whether it is `(get variable FIELD)`, which fails for a list.
+    /// Returns whether the expression is `(get variable FIELD)`, which fails for a list.
     func readsField(of variable: Variable) -> Bool {
         guard case .builtin(.get, let arguments) = self.kind, arguments.count == 2,
             case .variable(variable) = arguments[0].kind,
@@ -38,7 +38,7 @@ extension Expression {
         return true
     }
 
-    /// What a map of fields, or a list, is written of.
+    /// The elements of a list literal, or of a map literal whose keys are all field names.
     var elements: [(key: ElementKey, value: Expression)]? {
         switch self.kind {
         case .map(let entries):
@@ -65,7 +65,8 @@ extension Expression {
         return self.mapChildren { $0.replacing(variable, with: value) }
     }
 
-    /// The same with each `(get variable KEY)` replaced by that element, or what stands for a missing one.
+    /// Returns the expression with each `(get variable KEY)` replaced by that element, or by the default if it is
+    /// missing.
     func replacingElements(of variable: Variable, _ elements: [(key: ElementKey, value: Expression)]) -> Expression {
         if case .builtin(.get, let arguments) = self.kind, case .variable(variable) = arguments[0].kind,
             let key = arguments[1].constant.flatMap(ElementKey.init),
@@ -79,9 +80,11 @@ extension Expression {
     }
 }
 
-/// What `get` is asked for.
+/// The key argument of `get`.
 enum ElementKey: Hashable {
-    /// A keyword and the string of the same text are one.
+    /// A field name.
+    ///
+    /// A keyword and a string with the same text are the same key.
     case field(String)
     case position(Int64)
 

@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// Makes copies of trees whose variables are new, so that ids stay unique when one function is built in twice.
+/// A copier that gives trees fresh variables, so that ids stay unique when a function is inlined twice.
 struct VariableRenaming {
     private(set) var nextID: Int
     private var renamed: [Variable: Variable] = [:]
@@ -14,7 +14,9 @@ struct VariableRenaming {
         return Variable(id: self.nextID, name: name)
     }
 
-    /// A copy of the lambda; what it captures keeps its name.
+    /// Returns a copy of the lambda.
+    ///
+    /// Variables captured from outside the copied tree are not renamed.
     mutating func copy(_ lambda: Lambda) -> Lambda {
         let parameters = lambda.parameters.map { self.rename($0) }
         let body = self.copy(lambda.body)

@@ -1,10 +1,10 @@
 package import FluentSyntax
 
 extension Expression {
-    /// The same expression with every direct subexpression replaced, in the order of evaluation.
+    /// Returns the expression with every direct subexpression transformed, in evaluation order.
     ///
-    /// Bodies of lambdas and guards of patterns count as subexpressions. Captures of lambdas are left as they were:
-    /// ``Lambda/recaptured()`` repairs them once a rewrite is done.
+    /// Lambda bodies and pattern guards are subexpressions. The captures of lambdas are unchanged, and
+    /// ``Lambda/recaptured()`` recomputes them after a rewrite.
     func mapChildren(_ transform: (Expression) -> Expression) -> Expression {
         Expression(self.kind.mapChildren(transform), range: self.range)
     }
@@ -17,7 +17,7 @@ extension Expression {
         }
     }
 
-    /// Whether some expression of the tree, this one included, satisfies `predicate`.
+    /// Returns whether this expression or any of its descendants satisfies `predicate`.
     package func containsAny(_ predicate: (Expression) -> Bool) -> Bool {
         if predicate(self) { return true }
         var isFound = false
@@ -27,7 +27,7 @@ extension Expression {
         return isFound
     }
 
-    /// How many expressions the tree has.
+    /// The number of expressions in the tree.
     var nodeCount: Int {
         var count = 1
         self.forEachChild { count += $0.nodeCount }
@@ -93,7 +93,7 @@ extension Pattern {
         }
     }
 
-    /// The names it binds, from left to right.
+    /// The variables that the pattern binds, from left to right.
     var variables: [Variable] {
         switch self {
         case .any, .constant: []

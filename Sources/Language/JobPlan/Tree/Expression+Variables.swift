@@ -1,16 +1,16 @@
 import FluentSyntax
 
 extension Expression {
-    /// The variables that the expression uses and doesn't bind itself, in order of first use.
+    /// The variables that the expression uses but does not bind, in order of first use.
     var freeVariables: [Variable] {
         var collector = FreeVariableCollector()
         collector.visit(self)
         return collector.found
     }
 
-    /// How often the variable is used.
+    /// Returns the number of uses of a variable.
     ///
-    /// Ids are unique, so that no binding can shadow it.
+    /// Variable ids are unique, so no binding can shadow it.
     func useCount(of variable: Variable) -> Int {
         if case .variable(let used) = self.kind { return used == variable ? 1 : 0 }
         var count = 0
@@ -18,7 +18,7 @@ extension Expression {
         return count
     }
 
-    /// The place of the first use of the variable.
+    /// Returns the source range of the first use of a variable.
     func firstUse(of variable: Variable) -> SourceRange? {
         if case .variable(variable) = self.kind { return self.range }
         var found: SourceRange?
@@ -28,7 +28,7 @@ extension Expression {
         return found
     }
 
-    /// The largest id that a variable of the tree has, bound or used.
+    /// The largest id of any variable that is bound or used in the tree.
     var largestVariableID: Int {
         var largest = self.boundVariables.map(\.id).max() ?? 0
         if case .variable(let variable) = self.kind { largest = max(largest, variable.id) }
@@ -36,7 +36,7 @@ extension Expression {
         return largest
     }
 
-    /// The variables that this expression itself binds, not those bound inside of its subexpressions.
+    /// The variables that this expression binds directly, excluding those bound in its subexpressions.
     var boundVariables: [Variable] {
         switch self.kind {
         case .let(let bindings, _): bindings.map(\.variable)
@@ -52,10 +52,10 @@ extension Expression {
     }
 }
 
-/// Walks a tree in the order of evaluation.
+/// A visitor that collects free variables in evaluation order.
 ///
-/// Ids are unique within a program, so that scopes needn't be tracked: what is bound anywhere in the tree is free
-/// nowhere in it.
+/// Ids are unique within a program, so scopes need not be tracked. A variable that is bound anywhere in the tree is
+/// never free in it.
 private struct FreeVariableCollector {
     private(set) var found: [Variable] = []
     private var seen: Set<Variable> = []
@@ -75,10 +75,10 @@ private struct FreeVariableCollector {
 }
 
 extension Lambda {
-    /// The same lambda with the captures of all lambdas inside of it computed anew.
+    /// Returns the lambda with the captures of all nested lambdas recomputed.
     ///
-    /// Its own captures are `captured` where given, since they belong to the values of its closure, and computed too
-    /// otherwise.
+    /// If `captured` is given, it is kept as the lambda's own capture list, which must match the values in its closure.
+    /// Otherwise that list is recomputed too.
     func recaptured(keeping captured: [Variable]? = nil) -> Lambda {
         let body = self.body.recaptured()
         let parameters = Set(self.parameters)
@@ -91,7 +91,7 @@ extension Lambda {
         )
     }
 
-    /// The largest id of all its variables.
+    /// The largest variable id in the lambda.
     var largestVariableID: Int {
         let own = (self.parameters + self.captured).map(\.id).max() ?? 0
         return max(own, self.body.largestVariableID)

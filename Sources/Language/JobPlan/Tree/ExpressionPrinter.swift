@@ -1,8 +1,8 @@
 import FluentSyntax
 
-/// Writes expressions as a program would, on one line: for plans, and to compare trees.
+/// A printer that formats expressions as one line of source code, for plans and for comparing trees.
 struct ExpressionPrinter {
-    /// Whether variables appear under their ids, which tell apart what has one name.
+    /// Whether variables are printed by id, which distinguishes variables that have the same name.
     var showsIDs = false
 
     func text(_ lambda: Lambda) -> String {
@@ -138,6 +138,6 @@ extension ExpressionPrinter {
 }
 
 extension Constant {
-    /// The value as a program would write it.
+    /// The value as source code.
     package var sourceText: String { ExpressionPrinter().text(self) }
 }

@@ -7,7 +7,7 @@ extension Program {
 
     package var definesRaftNode: Bool { self.forms.contains { $0.containsAny { $0.builtin == .raftNode } } }
 
-    /// Whether it has functions that run when a map or the cluster changes, which another run does not repeat.
+    /// Whether the program has handlers for map or cluster changes, whose calls another run does not repeat.
     package var hasEventHandlers: Bool {
         let builtins: [Builtin?] = [.watchMap, .clusterOnNodeJoin, .clusterOnNodeLeave]
         return self.forms.contains { $0.containsAny { builtins.contains($0.builtin) } }
@@ -19,11 +19,12 @@ extension Program {
         }
     }
 
-    /// For each form whether the actors above it must run by then.
+    /// Whether, for each form, the actors defined above it must be running before it is evaluated.
     ///
-    /// They begin as late as they can: with all that is defined until then, and in the cluster that was joined.
+    /// Actors start as late as possible, so that they see all definitions up to that point and run in the cluster that
+    /// the program has joined.
     package var needActors: [Bool] {
-        // Whether something that was defined above can reach actors when it is called.
+        // Whether an earlier definition can reach actors when it is called.
         var hasReachingFunction = false
         let hasActorSink = self.forms.contains(where: \.mayWriteToActors)
         return self.forms.map { form in
@@ -38,7 +39,9 @@ extension Program {
         }
     }
 
-    /// The globals that it does anything with but to call them: functions among them may get into messages.
+    /// The globals that the program uses other than by calling them.
+    ///
+    /// Functions among them may end up in messages.
     package var passedGlobalNames: Set<String> {
         var names: Set<String> = []
         for form in self.forms { form.addPassedGlobals(to: &names) }
@@ -47,7 +50,7 @@ extension Program {
 }
 
 extension Expression {
-    /// Whether it defines a job whose sink is not known to be something else than an actor type.
+    /// Whether the expression defines a job whose sink may be an actor type.
     fileprivate var mayWriteToActors: Bool {
         guard case .defineJob(let job) = self.kind else { return false }
         return job.options.contains { option in
@@ -67,7 +70,7 @@ extension Expression {
         for argument in arguments { argument.addPassedGlobals(to: &names) }
     }
 
-    /// The one that it calls or names.
+    /// The builtin that the expression calls or refers to.
     fileprivate var builtin: Builtin? {
         switch self.kind {
         case .builtin(let builtin, _), .constant(.builtin(let builtin)): builtin

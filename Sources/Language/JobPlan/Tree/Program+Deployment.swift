@@ -1,13 +1,13 @@
 package import FluentSyntax
 
 extension Program {
-    /// Whether a cluster publishes actors or services for it, under a name that only one job may hold.
+    /// Whether a cluster publishes actors or services for the program, under a name that only one job may hold.
     package var definesActors: Bool { self.calls { $0 != .invariant && $0.effects.contains(.defines) } }
 
-    /// Whether it has a service, a consumer or a health check.
+    /// Whether the program has a service, a consumer or a health check.
     package var definesTasks: Bool { self.calls { $0.handler == .services && $0.effects.contains(.defines) } }
 
-    /// Whether it needs a service that nodes have and worker processes lack, such as actors or the store.
+    /// Whether the program needs a service that nodes have and worker processes lack, such as actors or the store.
     package var usesNodeServices: Bool {
         self.keepsData
             || self.calls { builtin in
@@ -18,7 +18,7 @@ extension Program {
             }
     }
 
-    /// The names of the streams that it defines.
+    /// The names of the streams that the program defines.
     package var streamNames: [String] {
         self.forms.compactMap { form in
             if case .defineJob(let job) = form.kind, job.kind.isStream { job.name } else { nil }

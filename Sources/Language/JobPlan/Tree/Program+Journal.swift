@@ -1,7 +1,8 @@
 package import FluentSyntax
 
 extension Program {
-    /// Whether a cluster journals the calls of the top level, because it must not repeat their effects after a restart.
+    /// Whether a cluster journals the program's top-level calls, so that their effects are not repeated after a
+    /// restart.
     package var isJournaled: Bool {
         self.keepsData
             || self.forms.contains { form in

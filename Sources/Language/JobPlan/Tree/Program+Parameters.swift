@@ -2,10 +2,10 @@ package import FluentSyntax
 
 /// The parameters that a program may read, whichever of its branches are taken.
 package struct ProgramParameters: Hashable, Sendable {
-    /// Those whose names are written as text, sorted.
+    /// The parameter names that appear as literals, sorted.
     package let names: [String]
 
-    /// Whether there are no others: no name is only computed when the program runs.
+    /// Whether `names` is complete, because no parameter name is computed at run time.
     package let isComplete: Bool
 
     package init(names: [String], isComplete: Bool) {
@@ -15,7 +15,7 @@ package struct ProgramParameters: Hashable, Sendable {
 }
 
 extension Program {
-    /// What `param` is called with in all forms, those of jobs included.
+    /// The parameters that `param` is called with in any form, including job definitions.
     package var parameters: ProgramParameters {
         var search = ParameterSearch()
         for form in self.forms { search.visit(form) }
@@ -30,7 +30,7 @@ private struct ParameterSearch {
     mutating func visit(_ expression: Expression) {
         switch expression.kind {
         case .builtin(.param, let arguments): self.note(arguments.first?.constant?.optionText)
-        // As a value it may be called with any name.
+        // If `param` is passed as a value, it may be called with any name.
         case .constant(.builtin(.param)): self.isComplete = false
         case .defineJob(let form): for option in form.options { self.visit(option.value) }
         default: break
@@ -48,10 +48,10 @@ private struct ParameterSearch {
 }
 
 extension PlannedJob {
-    /// The parameters that the job's functions read for every record or key although they have neither a value nor a
-    /// default, each with its first place.
+    /// The parameters that the job's functions read unconditionally but that have neither a value nor a default, each
+    /// with its first use.
     ///
-    /// One that is read in a branch only is found when the branch is taken.
+    /// A missing parameter that is read only in a branch is detected when the branch is taken.
     package var unsetParameters: [(name: String, range: SourceRange)] {
         UnsetParameters.find(in: self.lambdas)
     }
@@ -69,7 +69,7 @@ extension PlannedJob {
 }
 
 extension StreamPlan {
-    /// As ``PlannedJob/unsetParameters``.
+    /// See ``PlannedJob/unsetParameters``.
     package var unsetParameters: [(name: String, range: SourceRange)] {
         var lambdas = [self.map.closure.lambda]
         if let time = self.time { lambdas.append(time.whole.lambda) }
@@ -87,7 +87,7 @@ extension StreamPlan {
     }
 }
 
-/// Finds `(param "name")` calls that every run of a function comes to and that have no value.
+/// A search for `(param "name")` calls that a function always evaluates and that have no value.
 private enum UnsetParameters {
     static func find(in lambdas: [Lambda]) -> [(name: String, range: SourceRange)] {
         var found: [(name: String, range: SourceRange)] = []

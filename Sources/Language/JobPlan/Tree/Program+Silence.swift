@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Program {
-    /// Warns of each `:map` and `:reduce` that hands nothing on, whatever it is called with: its job would write nothing.
+    /// The warnings for each `:map` and `:reduce` that can never emit, so that its job would write nothing.
     package var silentFunctions: [Diagnostic] {
         var definitions: [String: Expression] = [:]
         for form in self.forms {
@@ -30,7 +30,9 @@ extension Program {
 }
 
 extension Expression {
-    /// Whether it emits when it is called, or what it was made from does; `definitions` are those of globals.
+    /// Returns whether the expression, or a global that it refers to, may emit.
+    ///
+    /// `definitions` contains the definitions of globals.
     fileprivate func mayEmit(_ definitions: [String: Expression]) -> Bool {
         var seen: Set<String> = []
         var pending = [self]

@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Program {
-    /// Whether it submits jobs by itself anywhere, if only under a condition or in a function.
+    /// Whether the program uses `submit-job` anywhere, even conditionally or inside a function.
     package var submitsJobs: Bool {
         self.forms.contains { form in
             form.containsAny { expression in
@@ -13,10 +13,12 @@ extension Program {
         }
     }
 
-    /// Whether it has actors or exact data, which `--state` keeps.
+    /// Whether the program uses actors or the transactional store, whose data `--state` persists.
     package var keepsData: Bool { self.usesStore(includingServices: true) }
 
-    /// Whether it has actors or data of its own; services alone keep only their code in the store.
+    /// Whether the program has its own actors or data.
+    ///
+    /// Services alone keep only their code in the store.
     package var hasStoredValues: Bool { self.usesStore(includingServices: false) }
 
     private func usesStore(includingServices: Bool) -> Bool {
@@ -33,12 +35,12 @@ extension Program {
         }
     }
 
-    /// Whether it names data that may be eventually consistent.
+    /// Whether the program refers to data that may be eventually consistent.
     package var mayUseEventual: Bool { self.forms.contains { $0.containsAny { $0.mayBeEventual } } }
 
-    /// Says, at the first job, that none of several jobs will run, since none is ever submitted; nil if that isn't so.
+    /// Returns a diagnostic at the first job if the program defines several jobs but submits none, and otherwise nil.
     ///
-    /// One job alone is submitted by itself.
+    /// A program's only job is submitted automatically.
     package func submissionProblem(_ severity: Diagnostic.Severity) -> Diagnostic? {
         let jobs = self.forms.compactMap { form -> (name: String, range: SourceRange)? in
             if case .defineJob(let job) = form.kind { (job.name, form.range) } else { nil }

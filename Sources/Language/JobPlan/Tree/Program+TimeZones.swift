@@ -1,19 +1,23 @@
 package import FluentSyntax
 
-/// The time zones that a program may ask for.
+/// The time zones that a program may use.
 package struct TimeZoneNames: Sendable {
-    /// Those that are written where a zone is needed, each with its first place.
+    /// The zone names that are passed as literals, each with its first use.
     package private(set) var written: [(name: String, range: SourceRange)] = []
 
-    /// Whether some are only computed when the program runs.
+    /// Whether any zone name is computed at run time.
     package private(set) var areComputed = false
 
-    /// All texts of the program that can be names of zones, sorted: one that is computed is mostly among them.
+    /// All strings in the program that could be zone names, sorted.
+    ///
+    /// A computed name is usually among them.
     package private(set) var candidates: [String] = []
 
     fileprivate init() {}
 
-    /// Whether a text looks like `Europe/Berlin`, `EST5EDT` or `GB`; no path out of a directory does.
+    /// Returns whether a string looks like a zone name such as `Europe/Berlin`, `EST5EDT` or `GB`.
+    ///
+    /// Paths that escape a directory are rejected.
     package static func isPossible(_ name: String) -> Bool {
         (2...64).contains(name.utf8.count) && name.utf8.first.map { (0x41...0x5A).contains($0) } == true
             && name.utf8.allSatisfy { byte in
@@ -54,7 +58,7 @@ package struct TimeZoneNames: Sendable {
                 self.add(entry.key)
                 self.add(entry.value)
             }
-        // As values they may be called with any name.
+        // A builtin that is passed as a value may be called with any zone name.
         case .builtin(let builtin) where builtin.takesZone: self.areComputed = true
         default: break
         }
@@ -64,7 +68,7 @@ package struct TimeZoneNames: Sendable {
 }
 
 extension Program {
-    /// What the time builtins and windows are given as zones in all forms, those of jobs included.
+    /// The zones that are passed to time builtins and windows in any form, including job definitions.
     package var timeZoneNames: TimeZoneNames {
         var names = TimeZoneNames()
         for form in self.forms { names.visit(form) }

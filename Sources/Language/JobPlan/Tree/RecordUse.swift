@@ -1,12 +1,14 @@
 import FluentSyntax
 
-/// What a map takes its records for, as far as its text shows: a line that is an array may be a list to it, or records.
+/// The way in which a map function uses its records, as far as static analysis shows.
+///
+/// It decides whether a line that contains an array is one list or several records.
 package enum RecordUse: Sendable {
-    /// It asks a record for fields by their names, and never for elements.
+    /// The function reads fields by name and never accesses elements.
     case fields
-    /// It walks over a record, or asks for its elements.
+    /// The function iterates over the record or accesses its elements.
     case elements
-    /// Neither can be seen.
+    /// Neither use was detected.
     case unknown
 
     package init(_ map: WholeMap) {
@@ -20,10 +22,12 @@ private struct RecordUseFinder {
     private(set) var readsFields = false
     private(set) var readsElements = false
 
-    /// Functions that call others are followed so far.
+    /// The maximum depth to which calls are followed.
     private static let depthLimit = 8
 
-    /// `names`: the variables that are the record.
+    /// Visits an expression.
+    ///
+    /// `names` contains the variables that are bound to the record.
     mutating func visit(
         _ expression: Expression,
         of names: Set<Variable>,
@@ -78,7 +82,7 @@ private struct RecordUseFinder {
         }
     }
 
-    /// Looks into a function that is given the record.
+    /// Analyses a function to which the record is passed.
     private mutating func follow(
         _ function: Expression,
         argument: Int,

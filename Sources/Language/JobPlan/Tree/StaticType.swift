@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// What is known about a value before anything runs.
+/// The statically known type of a value.
 enum StaticType: Hashable {
     case string
     case integer
@@ -10,17 +10,18 @@ enum StaticType: Hashable {
     case unknown
 }
 
-/// Finds types of expressions that certainly don't fail.
+/// Type inference for expressions that are guaranteed not to fail.
 ///
-/// Overflow isn't considered: sizes of what fits into memory add up to less than 64 bits.
+/// Overflow is ignored, because the sizes of values that fit in memory cannot add up to more than 64 bits.
 struct StaticTyping {
     var types: [Variable: StaticType] = [:]
 
-    /// Those of which a field was read before, so that another can be read: maps, sets and nil, or a list where the
-    /// first one had a default.
+    /// The variables from which a field has already been read, so that reading another cannot fail.
+    ///
+    /// They are maps, sets or nil, or lists if the first read had a default.
     var collections: Set<Variable> = []
 
-    /// - Returns: The type of the value, or nil where evaluating it might fail, have effects or not end.
+    /// Returns the type of an expression, or nil if evaluating it might fail, have side effects or not terminate.
     func type(of expression: Expression) -> StaticType? {
         switch expression.kind {
         case .constant(let constant): Self.type(of: constant)
@@ -43,7 +44,7 @@ struct StaticTyping {
         return inner.type(of: body)
     }
 
-    /// The one type of those terms that can be the value; all of them must be certain.
+    /// Returns the common type of the terms from `start` onwards, or nil if any term might fail.
     private func common(_ terms: [Expression], from start: Int) -> StaticType? {
         var types: [StaticType] = []
         for term in terms {

@@ -30,36 +30,43 @@ package struct JobDocument: Codable, Sendable {
     package let state: State
     package let runs: UInt32
 
-    /// The node that drives the newest run; nil where nobody does.
+    /// The node that manages the latest run, if any.
     package let manager: UInt32?
 
-    /// The nodes of its worker processes, by their places; nil before it has any, and when it has ended.
+    /// The node of each worker process, by worker index.
+    ///
+    /// It is nil before workers are assigned and after the job has ended.
     package let workers: [UInt32]?
     package let checkpoints: [Checkpoint]?
     package let progress: Progress?
 
-    /// Nil where it was never begun again.
+    /// The restart history, or nil if the job has never restarted.
     package let restarts: Restarts?
 
-    /// Nil where an older version took the job.
+    /// The trace id, or nil if an older version accepted the job.
     package let trace: String?
 
-    /// Milliseconds since 1970.
+    /// The submission time in milliseconds since 1970.
     package let submittedAt: Int64?
 
-    /// Whether somebody has cancelled it, and it hasn't ended yet.
+    /// Whether the job has been cancelled but has not ended yet.
     package let isStopping: Bool?
 
-    /// Set while the job has not registered its actors, or a stream has not reached its source.
+    /// The start-up state, which is set until the job has registered its actors and its streams have reached their
+    /// sources.
     package var starting: JobStartup?
 
-    /// The job that it is replacing, until its own streams run or it has ended.
+    /// The job that this one is replacing.
+    ///
+    /// It is set until this job's streams are running or it has ended.
     package let replacing: String?
 
-    /// Of a program that was just submitted: what nodes don't see of its input, a sentence each; nil where they see everything.
+    /// The warnings about input that some nodes cannot access, one sentence each.
+    ///
+    /// They are set only in the response to a submission, and are nil if there are none.
     package var remarks: [String]?
 
-    /// Nil until the job has ended.
+    /// The result, or nil until the job has ended.
     ///
     /// The server leaves it nil and appends the JSON that the catalog stores.
     package private(set) var result: ProgramResult?
@@ -77,7 +84,7 @@ package struct JobDocument: Codable, Sendable {
         package let nodes: [UInt32]
     }
 
-    /// Why a stream is slow, late or stuck.
+    /// An explanation of why a stream is slow, lagging or stuck.
     package struct Diagnosis: Codable, Sendable {
         package let weight: String
         package let text: String
@@ -93,7 +100,7 @@ package struct JobDocument: Codable, Sendable {
         }
     }
 
-    /// The figures of a batch job, and beside them what holds it up.
+    /// The metrics of a batch job, encoded together with a diagnosis of its bottleneck.
     package struct Batch: Codable, Sendable {
         package let status: BatchStatus
 
@@ -115,11 +122,13 @@ package struct JobDocument: Codable, Sendable {
         package let situation: String
         package let streams: [StreamStatusDocument]
 
-        /// Of each stream: beside them, as the commands of older versions take nothing but texts and numbers there.
+        /// The operators of each stream.
+        ///
+        /// They are separate from `streams`, in which older clients accept only strings and numbers.
         package let operators: [[OperatorStatus]]?
         package let diagnoses: [[Diagnosis]]?
 
-        /// The batch jobs that run.
+        /// The running batch jobs.
         package let batches: [Batch]?
 
         /// The status of each stream, including its operators.
@@ -132,27 +141,27 @@ package struct JobDocument: Codable, Sendable {
         }
     }
 
-    /// How often it was begun again, and why the last times.
+    /// The number of restarts of a job, and the most recent reasons.
     package struct Restarts: Codable, Sendable {
         package struct Reason: Codable, Sendable {
             package let reason: String
             package let node: UInt32
             package let count: UInt32
 
-            /// Milliseconds since 1970.
+            /// The time of the first occurrence, in milliseconds since 1970.
             package let firstAt: Int64
             package let lastAt: Int64
 
-            /// Whether it failed, and wasn't only moved from a node that was lost or stopped.
+            /// Whether the job failed, as opposed to being moved from a lost or stopped node.
             package let isFailure: Bool
         }
 
         package let count: UInt32
 
-        /// Whether it runs and has failed within the last ten minutes.
+        /// Whether the job is still active and has failed within the last ten minutes.
         package let isFailing: Bool
 
-        /// The newest first.
+        /// The reasons, newest first.
         package let reasons: [Reason]
 
         init(_ job: JobCatalog.Job, now: Int64) {
@@ -172,7 +181,9 @@ package struct JobDocument: Codable, Sendable {
         }
     }
 
-    /// `progress`: Of one that runs, from the node that manages it.
+    /// Creates the document for a job.
+    ///
+    /// For a running job, `progress` is the report from the node that manages it.
     package init(_ job: JobCatalog.Job, _ progress: JobProgressReport?) {
         let now = SystemWallClock().millisecondsSince1970
         self.id = JobName.text(of: job.id)
@@ -181,7 +192,7 @@ package struct JobDocument: Codable, Sendable {
         self.runs = job.runCount
         self.manager = job.state.isTerminal ? nil : job.manager?.node
         self.workers = job.state.isTerminal || job.workers.isEmpty ? nil : job.workers.map(\.node)
-        // Of a job that has finished nothing is left to go on from.
+        // A finished job has no checkpoints to resume from.
         let checkpoints = (job.state == .finished ? [] : job.checkpoints).map { checkpoint in
             Checkpoint(stream: checkpoint.stream, number: checkpoint.number, nodes: checkpoint.holders.map(\.node))
         }

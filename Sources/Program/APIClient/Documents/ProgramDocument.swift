@@ -3,16 +3,18 @@ import CoreTypes
 import JobManagement
 package import JobsCore
 
-/// A job's program as JSON: the members that submit it again, but for its secrets.
+/// A job's program as JSON, with all fields needed to resubmit it except its secrets.
 package struct ProgramDocument: Encodable {
     private enum CodingKeys: CodingKey { case secrets }
 
     private var submission: SubmissionDocument
 
-    /// Names of args whose values nobody is shown.
+    /// The names of the arguments whose values are secret.
     private let secrets: [String]
 
-    /// `hasStream`: Otherwise its threads may be those that a node chose.
+    /// Creates the document.
+    ///
+    /// Parallelism is omitted unless `hasStream` is true, because a node may have chosen it.
     package init(_ program: JobSubmission, hasStream: Bool) {
         let parameters = program.visibleParameters
         self.secrets = parameters.secrets

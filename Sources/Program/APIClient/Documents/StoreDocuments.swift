@@ -41,7 +41,7 @@ package struct VersionDocument: Codable, Sendable {
     }
 }
 
-/// The number of dead letters that were sent again.
+/// The number of dead letters that were redelivered.
 package struct RedeliveryDocument: Codable, Sendable {
     package let sent: Int
 

@@ -1,6 +1,6 @@
 package import JobsCore
 
-/// The figures of a stream as JSON: the members that `weir why --json` prints.
+/// The metrics of a stream as JSON, with the members that `weir why --json` prints.
 package struct StreamStatusDocument: Codable, Sendable {
     private struct Key: CodingKey {
         let stringValue: String

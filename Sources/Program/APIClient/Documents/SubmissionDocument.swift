@@ -1,7 +1,7 @@
 package import FoundationEssentials
 package import JobsCore
 
-/// A program as `POST /v1/jobs` takes it.
+/// The request body of `POST /v1/jobs`.
 package struct SubmissionDocument: Codable, Sendable {
     package var source: String
     package var name: String?
@@ -10,26 +10,29 @@ package struct SubmissionDocument: Codable, Sendable {
     package var parallelism: UInt32?
     package var overwrite: Bool?
 
-    /// Takes over the streams and actors of the job that runs a program with this name.
+    /// Whether to take over the streams and actors of the running job that has the same program name.
     package var replace: Bool?
 
-    /// Labels of the nodes that it may run on, each `NAME=VALUE`.
+    /// The labels that a node must have to run the job, each as `NAME=VALUE`.
     package var on: [String]?
 
-    /// Milliseconds.
+    /// The checkpoint interval in milliseconds.
     package var checkpointInterval: UInt32?
     package var untilIdle: UInt32?
 
-    /// How often in a row it may begin again, after so many milliseconds, doubled up to the last.
+    /// The maximum number of consecutive restarts.
+    ///
+    /// The delay between them doubles from `restartDelay` up to `longestRestartDelay` milliseconds.
     package var restarts: UInt32?
     package var restartDelay: UInt32?
     package var longestRestartDelay: UInt32?
 
-    /// The job that was stopped and that this one goes on from, or a savepoint's absolute path.
+    /// The stopped job to resume from, or the absolute path of a savepoint.
     package var from: String?
 
-    /// One job of the program, with its options as the program evaluated them, for this version of weir; missing: the program
-    /// runs as a whole.
+    /// The single job to run, or nil to run the whole program.
+    ///
+    /// `options` holds its evaluated options, in an encoding specific to this version of Weir.
     package var job: String?
     package var options: Data?
 
@@ -44,7 +47,9 @@ package struct SubmissionDocument: Codable, Sendable {
         self.untilIdle = settings.untilIdle.map { UInt32(clamping: $0) }
     }
 
-    /// How it is to be run; 0 means what a missing member does.
+    /// The run settings.
+    ///
+    /// A value of 0 is treated like a missing member.
     package var settings: RunSettings {
         let given = { (number: UInt32?) in number == 0 ? nil : number }
         var settings = RunSettings()

@@ -1,22 +1,22 @@
 package import CoreTypes
 package import Telemetry
 
-/// What a node answers of the trace of a job.
+/// The trace of a job, as a node returns it.
 package struct TraceDocument: Codable, Sendable {
     package struct Span: Codable, Sendable {
         package let id: String
 
-        /// Nil where it is the first.
+        /// The id of the parent span, or nil for the root.
         package let parent: String?
         package let name: String
 
-        /// The process that it ran in.
+        /// The process in which the span ran.
         package let place: String
 
-        /// Microseconds since 1970, UTC.
+        /// The start time in microseconds since 1970, UTC.
         package let start: UInt64
 
-        /// Nil while it isn't over.
+        /// The end time, or nil while the span is open.
         package let end: UInt64?
         package let attributes: [String: String]
         package let failure: String?
@@ -38,10 +38,10 @@ package struct TraceDocument: Codable, Sendable {
         }
     }
 
-    /// By which a collector knows it.
+    /// The trace id, by which a collector identifies the trace.
     package let trace: String
 
-    /// In the order of their beginnings.
+    /// The spans in order of start time.
     package let spans: [Span]
 
     package init(whole trace: TraceContext.TraceID, _ spans: [RecordedSpan]) {
@@ -49,12 +49,13 @@ package struct TraceDocument: Codable, Sendable {
         self.spans = spans.map { Span($0) }
     }
 
-    /// Of all that belongs to the trace, what is a part of `root`: a client may have had other things done in it.
+    /// Creates a document with only `root` and its descendants, because a client may use the same trace for other
+    /// operations.
     package init(_ root: TraceContext, _ spans: [RecordedSpan]) {
         self.trace = root.trace.text
         var parts: Set<UInt64> = [root.span]
         var count = 0
-        // Clocks differ: a part may seem to begin before the whole.
+        // Iterate to a fixed point, because clock skew can make a child appear to start before its parent.
         while parts.count > count {
             count = parts.count
             for span in spans where parts.contains(span.parent) { parts.insert(span.context.span) }

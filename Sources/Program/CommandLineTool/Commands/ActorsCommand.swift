@@ -3,7 +3,7 @@ import ArgumentParser
 import ControlAPI
 import Engine
 
-/// `weir actors`: which actors a cluster has.
+/// `weir actors`, which lists the actor types of a cluster.
 struct ActorsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "actors",
@@ -41,7 +41,7 @@ struct ActorsCommand: ToolCommand {
     }
 }
 
-/// `weir actor TYPE [KEY]`: one of them.
+/// `weir actor TYPE [KEY]`, which shows one actor.
 struct ActorCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "actor",
@@ -95,7 +95,7 @@ struct ActorCommand: ToolCommand {
         }
     }
 
-    /// What the node says of the actor, or of all of its type.
+    /// Fetches the description of the actor, or of all actors of its type.
     private func answer() throws(ServerProblem) -> String {
         let server = ServerOptions(self.options.address)
         let place = "/v1/actors/\(URLText.encoded(self.type))"
@@ -105,7 +105,7 @@ struct ActorCommand: ToolCommand {
             return try server.answer(.get, "\(path)?\(program)", as: AnyAnswer.self).text
         } catch {
             guard error.isMissing else { throw error }
-            // A key may be a number, and a type may have many.
+            // Try again with the key as JSON, since it may be a number, or list the actors of a keyed type.
             let other =
                 self.key.map { "\(place)/\(URLText.encoded($0))?key=json" }
                 ?? "/v1/actors?type=\(URLText.encoded(self.type))"
@@ -116,7 +116,7 @@ struct ActorCommand: ToolCommand {
         }
     }
 
-    /// How many there were.
+    /// Redelivers the dead letters and returns their number.
     private func sendLettersAgain() throws(ServerProblem) -> Int {
         func send(_ key: String?) throws(ServerProblem) -> Int {
             let key = key.map { "key=\(URLText.encoded($0))" }
@@ -127,11 +127,11 @@ struct ActorCommand: ToolCommand {
         }
         guard let key = self.key else { return try send(nil) }
         let count = try send(ActorReport.quoted(key))
-        // A key may be a number. What isn't JSON is none.
+        // The key may be a number, so try it as JSON too. An error only means that it is not valid JSON.
         return count > 0 ? count : (try? send(key)) ?? 0
     }
 
-    /// An object whose parts are read elsewhere.
+    /// A response whose contents are decoded elsewhere.
     private struct AnyAnswer: Decodable {
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
 

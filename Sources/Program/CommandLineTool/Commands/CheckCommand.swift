@@ -5,7 +5,7 @@ import JobPlan
 import Platform
 import WireFormat
 
-/// `weir check JOB.fl…`: says what is wrong with programs.
+/// `weir check JOB.fl…`, which reports errors and warnings in programs.
 struct CheckCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
@@ -65,7 +65,7 @@ struct CheckCommand: ToolCommand {
         var diagnostics: [JSONValue] = []
         var combiners: [JSONValue] = []
         var read: ProgramParameters? = ProgramParameters(names: [], isComplete: true)
-        // 32 bits are enough for another run each time, and easy to type.
+        // 32 bits are enough to vary between runs, and are easy to type.
         let check = CombinerCheck(parameters: self.parameters, seed: self.seed ?? SystemEntropy().next() >> 32)
         for path in self.jobs {
             do {
@@ -76,7 +76,7 @@ struct CheckCommand: ToolCommand {
                     parameters: self.values
                 )
                 var report = DiagnosticReport(source: source, diagnostics: checked.diagnostics)
-                // What one that doesn't check would read nobody knows.
+                // The parameters of a program with errors are unknown.
                 read = checked.program.flatMap { read?.merged(with: $0.parameters) }
                 if let program = checked.program, !report.hasErrors {
                     let more = Self.refusals(of: program) + [program.submissionProblem(.warning)].compactMap(\.self)
@@ -117,7 +117,8 @@ struct CheckCommand: ToolCommand {
 
     private var defaults: [String: String] { ConnectorDefaults.values(self.values) }
 
-    /// What only the compiler finds: a wrong regular expression, a function that is too large.
+    /// Returns the errors that only the compiler detects, such as an invalid regular expression or a function that is
+    /// too large.
     private static func refusals(of program: Program) -> [Diagnostic] {
         var compiler = ProgramCompiler()
         do {

@@ -5,7 +5,7 @@ import Platform
 import Storage
 import WireFormat
 
-/// `weir checkpoint`: looks at the checkpoints of a stream.
+/// `weir checkpoint`, which examines the checkpoints of a stream.
 struct CheckpointCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "checkpoint",

@@ -3,7 +3,7 @@ import Credentials
 import Environment
 import Platform
 
-/// `weir cluster`: makes a cluster, and lets machines into it.
+/// `weir cluster`, which creates a cluster and issues join tokens.
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",

@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// `weir completion SHELL`: what a shell needs to complete command lines.
+/// `weir completion SHELL`, which prints a shell completion script.
 struct CompletionCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "completion",

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
 
-/// `weir config`: the settings that `weir node` would have here.
+/// `weir config`, which shows the settings that `weir node` would use in this environment.
 struct ConfigCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "config",
@@ -45,7 +45,7 @@ struct ConfigCommand: ToolCommand {
         }
     }
 
-    /// What the node would say of its options; nil where it takes them.
+    /// Returns the error that `weir node` would report for these arguments, or nil if they are valid.
     private static func problem(of arguments: [String]) -> String? {
         do {
             _ = try RootCommand.parseAsRoot(["node"] + arguments)
@@ -55,7 +55,7 @@ struct ConfigCommand: ToolCommand {
         }
     }
 
-    /// What only the node itself is to know.
+    /// The settings whose values are masked.
     private static let secrets = ["token"]
 
     private static func shown(_ setting: NodeSettings.Setting) -> String {

@@ -36,7 +36,7 @@ struct ExportDataCommand: ToolCommand {
         let problem = DataSpace.receive(path, from: self.address) { bytes in
             lines.withLock { state in
                 var parts = (state.rest + bytes).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-                // What stands behind the last end of a line goes on.
+                // Keep the incomplete last line for the next chunk.
                 state.rest = parts.popLast().map(Array.init) ?? []
                 for line in parts.map(Array.init) {
                     do {
@@ -104,9 +104,9 @@ struct SaveDataCommand: ToolCommand {
     }
 }
 
-/// What commands ask of spaces.
+/// Operations on spaces that several data commands share.
 enum DataSpace {
-    /// A large snapshot takes its time.
+    /// The timeout for a transfer, which is long because snapshots can be large.
     private static let seconds: Int64 = 86_400
 
     static func checkIsPlain(_ space: String) throws {
@@ -117,7 +117,9 @@ enum DataSpace {
         }
     }
 
-    /// Has the body of an answer taken as it comes; nil where that went well.
+    /// Streams a response body to `take`.
+    ///
+    /// Returns the problem, or nil on success.
     static func receive(
         _ path: String,
         from address: ServerAddress,

@@ -102,7 +102,7 @@ struct RestoreDataCommand: ToolCommand {
         return .done
     }
 
-    /// Those that the file has; nil where it isn't whole.
+    /// Returns the spaces in the file, or nil if the file is incomplete.
     private func spaces() throws(EnvironmentError) -> [String]? {
         var lines = try LineFile(self.file, lineLimit: SnapshotSender.lineLimit)
         guard let first = try lines.next(), let head = try? JSONDecoder().decode(Head.self, from: Data(first)) else {
@@ -117,14 +117,14 @@ struct RestoreDataCommand: ToolCommand {
     }
 }
 
-/// Sends lines of a snapshot to a cluster, some at a time, each once.
+/// A sender that uploads the lines of a snapshot to a cluster in batches, each exactly once.
 struct SnapshotSender {
-    /// A value with its key, as base64.
+    /// The maximum line length, which allows for a value and its key in base64.
     static let lineLimit = 2 << 20
     private static let partBytes = 4 << 20
     private static let partLines = 1_000
 
-    /// So often a part is sent again that may not have arrived.
+    /// The maximum number of attempts to send one batch.
     private static let attemptLimit = 20
     private static let pauseMilliseconds: Int64 = 500
 
@@ -133,7 +133,7 @@ struct SnapshotSender {
     private var part: [UInt8] = []
     private var partCount = 0
 
-    /// Lines that are there.
+    /// The number of lines that have been committed.
     private(set) var count = 0
 
     init(_ address: ServerAddress) { self.options = ServerOptions(address) }
@@ -168,7 +168,7 @@ struct SnapshotSender {
         (self.part, self.partCount) = ([], 0)
     }
 
-    /// Says why it ended before its time.
+    /// Reports the error that interrupted the upload, and how many lines were written.
     func report(_ error: any Error, _ console: Console) -> CommandStatus {
         let problem = error as? ServerProblem
         console.note("error: \(problem?.message ?? "\(error)"); \(self.progress)")

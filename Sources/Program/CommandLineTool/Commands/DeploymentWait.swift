@@ -11,10 +11,10 @@ struct DeploymentWait {
 
     private static let timeoutSeconds: Int64 = 30
 
-    /// How long a deployed job may wait for an outside system, which may still refuse it, before the command returns.
+    /// The time for which the command waits for a deployed job to reach an external system, which may still reject it.
     private static let outsideTimeout = Duration.seconds(2)
 
-    /// The pause between two requests doubles within this range.
+    /// The range of the polling interval, which doubles after each request.
     private static let pollMilliseconds: ClosedRange<Int64> = 10...160
 
     func run() -> CommandStatus {
@@ -54,7 +54,7 @@ struct DeploymentWait {
         return .done
     }
 
-    /// Returns nil while the outcome is open.
+    /// Returns the command's status, or nil if the job is still starting.
     private func conclude(_ job: JobDocument) -> CommandStatus? {
         if job.hasEnded {
             guard job.state != .finished else { return .done }

@@ -7,7 +7,7 @@ import JobsCore
 internal import NodeRuntime
 import ProgramRuntime
 
-/// `weir eval [FILE]`: runs a program here that acts on a cluster.
+/// `weir eval [FILE]`, which runs a program locally against a cluster.
 struct EvalCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "eval",

@@ -5,7 +5,7 @@ import CoreTypes
 import DataCore
 import Foundation
 
-/// `weir data`: what programs keep in a cluster.
+/// `weir data`, which manages the data that programs store in a cluster.
 struct ExactDataCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "data",
@@ -25,10 +25,10 @@ struct ExactDataCommand: ParsableCommand {
     )
 }
 
-/// What a node says of the data.
+/// The table that `weir data list` prints.
 extension DataSizesDocument {
     var table: String {
-        // The others are what jobs run and clients wait for.
+        // Spaces without a colon are internal state of jobs and clients.
         let own = self.spaces.filter { $0.name.contains(":") }
         guard !own.isEmpty else { return "no program keeps anything\n" }
         let rows = own.map { [$0.name, "\($0.rows)", "\($0.items)", Quantity.bytes(Int64($0.bytes))] }
@@ -116,7 +116,7 @@ struct RemoveDataCommand: ToolCommand {
     }
 }
 
-/// Names as parts of a path or a query.
+/// Percent-encoding of names for use in a URL path or query.
 enum URLText {
     private static let plain = CharacterSet(
         charactersIn: "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-._~:"

@@ -5,7 +5,7 @@ import JobPlan
 import ProgramRuntime
 import WireFormat
 
-/// `weir explain JOB.fl`: shows the plans of a program's jobs.
+/// `weir explain JOB.fl`, which shows the plans of a program's jobs.
 struct ExplainCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "explain",

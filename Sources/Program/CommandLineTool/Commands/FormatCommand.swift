@@ -1,7 +1,7 @@
 import ArgumentParser
 import FluentSyntax
 
-/// `weir fmt JOB.fl…`: lays programs out in the common form.
+/// `weir fmt JOB.fl…`, which formats programs in the standard style.
 struct FormatCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "fmt",

@@ -10,7 +10,7 @@ struct HandoverWait {
     let options: ServerOptions
     let console: Console
 
-    /// Longer than a stream may take to stop and another one to start.
+    /// The timeout, which exceeds the time that one stream may take to stop and another to start.
     private static let timeout = Duration.seconds(300)
     private static let pollMilliseconds: Int64 = 200
 
@@ -37,7 +37,7 @@ struct HandoverWait {
     }
 
     private func conclude(_ job: JobDocument) -> CommandStatus {
-        // A rollback removes the checkpoints of the new job. One that has some has started, and was stopped later.
+        // A rollback removes the checkpoints of the new job. If it has any, it started and was stopped later.
         let isRolledBack = job.hasEnded && job.state != .finished && job.checkpoints == nil
         guard isRolledBack || job.state == .failed else { return .done }
         let outcome = isRolledBack ? "did not start, so \(self.predecessor) resumes" : "has failed after its start"

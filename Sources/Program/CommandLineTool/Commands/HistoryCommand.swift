@@ -4,7 +4,7 @@ import JobPlan
 import Platform
 import WireFormat
 
-/// `weir history FILE`: judges what clients of a replicated store saw.
+/// `weir history FILE`, which checks the consistency of the operations that clients of a replicated store observed.
 struct HistoryCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "history",

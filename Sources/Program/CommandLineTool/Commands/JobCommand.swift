@@ -3,7 +3,7 @@ import ArgumentParser
 import ControlAPI
 import Platform
 
-/// `weir job ID`: what became of a job.
+/// `weir job ID`, which shows the status of a job.
 struct JobCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "job",
@@ -54,6 +54,6 @@ struct JobCommand: ToolCommand {
 }
 
 extension JobDocument {
-    /// For people, now.
+    /// A human-readable report as of the current time.
     var report: JobDocumentReport { JobDocumentReport(job: self, now: SystemWallClock().millisecondsSince1970) }
 }

@@ -10,7 +10,7 @@ import JobsCore
 import Platform
 import ProgramRuntime
 
-/// `weir submit JOB.fl`: has a program run by a cluster.
+/// `weir submit JOB.fl`, which submits a program to a cluster.
 struct SubmitCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "submit",
@@ -131,9 +131,9 @@ struct SubmitCommand: ToolCommand {
         }
     }
 
-    /// Says which settings of connectors are missing: the cluster would only say so when the job has failed.
+    /// Warns about missing connector settings, which the cluster would report only after the job has failed.
     private func warn(of file: CheckedFile, _ arguments: [String: String], _ console: Console) {
-        // A job that goes on from another has those of that one.
+        // A resumed job inherits the settings of its predecessor.
         guard self.from == nil else { return }
         let known = file.warnings.diagnostics
         let missing = CheckedFile.check(file.source, defaults: arguments.filter { $0.key.contains(".") }).diagnostics
@@ -170,7 +170,7 @@ struct SubmitCommand: ToolCommand {
         submission.restartDelay = self.restartDelay.map { UInt32(clamping: $0.lowerBound) }
         submission.longestRestartDelay = self.restartDelay.map { UInt32(clamping: $0.upperBound) }
         submission.from = self.from
-        guard let body = try? JSONEncoder().encode(submission) else { return .refused }  // texts always encode
+        guard let body = try? JSONEncoder().encode(submission) else { return .refused }  // Strings always encode.
         var quiet = self.options
         quiet.json = self.options.json && !self.wait
         switch quiet.ask(.post, "/v1/jobs", body: Array(body), as: JobDocument.self, console) {
@@ -197,7 +197,7 @@ struct SubmitCommand: ToolCommand {
     }
 }
 
-/// `weir cancel ID`: stops a job.
+/// `weir cancel ID`, which stops a job.
 struct CancelCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "cancel",
@@ -223,7 +223,7 @@ struct CancelCommand: ToolCommand {
     }
 }
 
-/// `weir results ID`: what a job wrote.
+/// `weir results ID`, which prints the output of a job.
 struct ResultsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "results",
@@ -251,7 +251,7 @@ struct ResultsCommand: ToolCommand {
     }
 }
 
-/// `weir rescale ID N`: more or fewer threads for streams.
+/// `weir rescale ID N`, which changes the number of threads of a job's streams.
 struct RescaleCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "rescale",

@@ -4,26 +4,32 @@ import Environment
 private import Glibc
 import Platform
 
-/// Waits for the end of a job, and shows meanwhile how far it is.
+/// A wait for the end of a job, during which its progress is shown.
 struct JobWait {
     let id: String
     let options: ServerOptions
     let console: Console
 
-    /// While a job is waited for, its node may be away for so long: others go on with the job, or that one does when it is back.
+    /// The time for which the node may be unreachable before the wait fails.
+    ///
+    /// Other nodes continue the job, or this node resumes it when it returns.
     private static let absenceLimit = Duration.seconds(120)
     private static let pauseMilliseconds: Int64 = 500
 
-    /// Where the way is drawn it is asked for every second, otherwise said so often.
+    /// The interval between progress messages if no progress bar is drawn.
+    ///
+    /// A bar is updated every second.
     private static let noteInterval = Duration.seconds(30)
 
-    /// `hasAnswered`: Whether the node is known to be one; it is waited for only then.
+    /// Waits for the job.
+    ///
+    /// Connection failures are retried only after the node has responded once, or if `hasAnswered` is true.
     func run(hasAnswered: Bool = false) -> CommandStatus {
-        // Without the watch Ctrl-C ends the waiting as well, only without a word.
+        // Without the signal handler, Ctrl-C still ends the wait but prints no message.
         let watch = try? TerminationWatch { [console, id] signal in
             console.flush()
             console.note("\(id) runs on: 'weir job \(id) --wait' waits for it again, 'weir cancel \(id)' stops it")
-            // Not exit: the thread that waits is still at work on what it would destroy.
+            // Avoid `exit`, which would destroy state that the waiting thread is still using.
             _exit(signal.exitCode)
         }
         defer { withExtendedLifetime(watch) {} }
@@ -55,7 +61,7 @@ struct JobWait {
         }
     }
 
-    /// What was said of the way.
+    /// The progress that has been shown so far.
     private struct ShownWay {
         var restartCount: UInt32 = 0
         var headline = ""
@@ -66,7 +72,7 @@ struct JobWait {
 
     private func show(_ job: JobDocument, _ way: inout ShownWay, at now: Duration) {
         let report = job.report
-        // Whoever waits learns at once that something goes wrong.
+        // Report restarts immediately.
         if let restarts = job.restarts, restarts.count > way.restartCount {
             way.restartCount = restarts.count
             self.console.note("\(self.id) \(report.newestRestart.joined(separator: "\n"))")

@@ -4,7 +4,7 @@ import ControlAPI
 import CoreTypes
 import Platform
 
-/// `weir jobs`: the jobs of a cluster.
+/// `weir jobs`, which lists the jobs of a cluster.
 struct JobsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "jobs",
@@ -46,7 +46,7 @@ struct JobsCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         let standard = console.showsResults && !self.options.json ? Self.shownOnTerminal : nil
         let selection = JobSelection(states: self.state, last: self.last ?? standard)
-        // As JSON the answer of the node is printed as it is, unless less of it is wanted.
+        // With `--json`, the node's response is printed unchanged unless it is filtered.
         var quiet = self.options
         quiet.json = false
         return self.watching.show(console) {

@@ -3,7 +3,7 @@ import ArgumentParser
 import ControlAPI
 import Platform
 
-/// `weir logs ID`: what a job says.
+/// `weir logs ID`, which prints the logs of a job.
 struct LogsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "logs",
@@ -53,7 +53,7 @@ struct LogsCommand: ToolCommand {
         var isAway = false
         while console.outputFailure == nil {
             do {
-                // What is said until then is in the logs that are read behind it.
+                // Read the state first, so that the logs read afterwards are complete if the job has ended.
                 let hasEnded = try self.options.answer(.get, "/v1/jobs/\(self.id)", as: JobDocument.self).0.hasEnded
                 let logs = try self.options.answer(.get, "/v1/jobs/\(self.id)/logs", as: LogsDocument.self).0.logs
                 isAway = false

@@ -1,7 +1,7 @@
 import ArgumentParser
 import Foundation
 
-/// `weir manual`: the manual page.
+/// `weir manual`, which prints the manual page.
 struct ManualCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "manual",

@@ -12,7 +12,7 @@ import PathCalls
 import Platform
 import ProgramRuntime
 
-/// `weir node`: a member of a cluster, until it is stopped.
+/// `weir node`, which runs a cluster node until it is stopped.
 struct NodeCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "node",
@@ -116,10 +116,10 @@ struct NodeCommand: ToolCommand {
 
     private static let slotsLimit = 4_096
 
-    /// Whether other nodes have to show a certificate.
+    /// Whether other nodes must present a certificate.
     private var isSecured: Bool {
         let store = CredentialsStore(dataDirectory: self.data)
-        // What is wrong with them the node says when it starts.
+        // The node reports invalid credentials when it starts.
         let credentials = try? store.load(at: SystemWallClock().millisecondsSince1970)
         return self.token != nil || credentials != nil
     }
@@ -161,7 +161,7 @@ struct NodeCommand: ToolCommand {
         }
     }
 
-    /// Programs run with the connectors of this build.
+    /// The runtime configuration, which gives programs the connectors of this build.
     static var runtime: RuntimeConfiguration {
         RuntimeConfiguration(
             connectors: { ConnectorCatalog(defaults: ConnectorDefaults.values($0), isForSubmittedProgram: true) },
@@ -169,9 +169,9 @@ struct NodeCommand: ToolCommand {
         )
     }
 
-    /// What is the node's own, and no business of the programs that it runs.
+    /// The node's private paths, which programs must not access.
     ///
-    /// The variables and the memory of its processes lie in /proc.
+    /// `/proc` is included because it exposes the environment and memory of the node's processes.
     private var guardedPaths: [String] {
         let state = ["credentials", "groups", "metadata", "streams", "identity.json", "lock", "store-relay"].map {
             "\(self.data)/\($0)"
@@ -191,7 +191,7 @@ struct NodeCommand: ToolCommand {
         configuration.seeds = self.join.compactMap { NodeAddress($0) }
         configuration.roles = self.role ?? .all
         configuration.slotCount = self.slots
-        configuration.labels = (try? NodeLabels(self.label)) ?? NodeLabels()  // validate() has read them
+        configuration.labels = (try? NodeLabels(self.label)) ?? NodeLabels()  // `validate()` has already checked the labels.
         configuration.clusterName = self.cluster
         var access = ControlAccess()
         access.hosts = self.httpHost
@@ -231,7 +231,7 @@ struct NodeCommand: ToolCommand {
 }
 
 extension NodeRoles {
-    /// `voter`, `worker` or `voter,worker`.
+    /// Parses `voter`, `worker` or `voter,worker`.
     fileprivate static func parse(_ text: String) throws -> NodeRoles {
         var roles: NodeRoles = []
         for word in text.split(separator: ",") {

@@ -3,7 +3,7 @@ import ArgumentParser
 import ClusterService
 import ControlAPI
 
-/// `weir nodes`: who belongs to a cluster.
+/// `weir nodes`, which lists the members of a cluster.
 struct NodesCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "nodes",

@@ -8,7 +8,7 @@ internal import NodeRuntime
 import Platform
 import ProgramRuntime
 
-/// `weir run JOB.fl`: runs a program and its jobs in this process.
+/// `weir run JOB.fl`, which runs a program and its jobs in this process.
 struct RunCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
@@ -89,14 +89,14 @@ struct RunCommand: ToolCommand {
     }
 
     func perform(_ console: Console) -> CommandStatus {
-        // Whoever reads the object can't take records before it.
+        // Keep records off standard output, which must contain only the JSON object.
         if self.json { console.reserveResults() }
         let session = RunSession(console: console, style: self.style, watchesStreams: self.watch)
         let streamOptions =
             self.streaming.givenNames + (self.watch ? ["--watch"] : []) + self.development.givenNames
         let path = self.program.job
         let parameters = self.program.runOptions.parameters
-        // Nobody has read it before.
+        // This cannot fail, because nothing has claimed standard input yet.
         if path == ProgramFile.standardInput { try? ConnectorCatalog.takeStandardInput(for: "the program itself") }
         return session.run(
             program: { () throws(CheckedFile.Problem) in try CheckedFile.load(path, parameters: parameters) },
@@ -111,7 +111,7 @@ struct RunCommand: ToolCommand {
         }
     }
 
-    /// Everything that the command line says about the run.
+    /// The run options from the command line.
     var options: RunOptions {
         var options = self.program.runOptions
         options.settings.overwritesOutput = self.overwrite
@@ -130,13 +130,13 @@ struct RunCommand: ToolCommand {
     private var style: RunStyle { self.json ? .json(isQuiet: self.quiet) : self.quiet ? .quiet : .standard }
 }
 
-/// How much a run says, and to whom.
+/// The verbosity and format of a run's output.
 enum RunStyle: Hashable, Sendable {
     case standard
     case quiet
     case json(isQuiet: Bool)
 
-    /// Progress and summaries for people.
+    /// Whether progress and summaries are shown.
     var isTalkative: Bool { self == .standard }
 
     var showsWarnings: Bool { self == .standard || self == .json(isQuiet: false) }

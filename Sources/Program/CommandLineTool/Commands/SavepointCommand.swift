@@ -25,7 +25,9 @@ struct SavepointCommand: ToolCommand {
             """
     )
 
-    /// A stream that is faster than this many copies keeps too few checkpoints to be copied.
+    /// The maximum number of copy attempts.
+    ///
+    /// A stream that deletes its checkpoint during every attempt retains too few checkpoints to be copied.
     private static let attemptLimit = 5
 
     @Argument(
@@ -41,7 +43,7 @@ struct SavepointCommand: ToolCommand {
 
     @OptionGroup var options: ServerOptions
 
-    /// Large states take their time.
+    /// The request timeout, which is long because the state can be large.
     private static let seconds: Int64 = 3_600
 
     func perform(_ console: Console) -> CommandStatus {
@@ -49,7 +51,7 @@ struct SavepointCommand: ToolCommand {
     }
 
     private func copyJob(_ console: Console) -> CommandStatus {
-        // Texts always encode.
+        // Strings always encode.
         guard let body = try? JSONEncoder().encode(["directory": self.target]) else { return .refused }
         let path = "/v1/jobs/\(self.origin)/savepoint"
         switch self.options.ask(
@@ -83,7 +85,7 @@ struct SavepointCommand: ToolCommand {
                     console.note(CheckpointReport(manifest).line)
                     return .done
                 } catch {
-                    // One that was retired while it was copied has a newer one.
+                    // If the checkpoint was deleted during the copy, there is a newer one to try.
                     guard try store.list().numbers.last != number else { throw error }
                     problem = error
                 }

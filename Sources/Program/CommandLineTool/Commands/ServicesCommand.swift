@@ -2,7 +2,7 @@ import APIClient
 import ArgumentParser
 import ServingCore
 
-/// `weir services`: the instances of a cluster's services.
+/// `weir services`, which lists the service instances of a cluster.
 struct ServicesCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "services",

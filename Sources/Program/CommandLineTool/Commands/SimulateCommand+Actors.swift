@@ -5,11 +5,11 @@ import JobPlan
 import ProgramRuntime
 import WireFormat
 
-/// A program with actors, whose messages come in another order each time.
+/// Simulation of a program with actors, in which each run delivers messages in a different order.
 extension SimulateCommand {
     private static let actorRuns = 1_000
 
-    /// Runs of a program that goes on for ever, where nobody says how many.
+    /// The default number of runs for a program that never terminates.
     private static let cutRuns = 100
 
     func simulateActors(_ checked: CheckedFile, _ options: RunOptions, _ console: Console) -> CommandStatus {
