@@ -67,7 +67,7 @@ package struct ProcessorForm: Sendable {
         package static let functionOption = "function"
 
         package static func problem(from: Int64, to: Int64) -> String {
-            "the interval of a join can't end, at \(to) ms, before it begins, at \(from) ms"
+            "the interval of a join cannot end (\(to) ms) before it starts (\(from) ms)"
         }
     }
 
@@ -193,8 +193,13 @@ package enum AggregateName: String, CaseIterable, Sendable {
     package func problem(withParameter value: Constant) -> (message: String, help: String)? {
         switch (self, value) {
         case (.top, .integer(1...Self.topLimit)), (.quantile, .float(0...1)), (.quantile, .integer(0...1)): nil
-        case (.top, _): ("top needs a number of values, found \(value.foundText)", "write 1 to \(Self.topLimit)")
-        case (.quantile, _): ("quantile needs a fraction, found \(value.foundText)", "write 0 to 1, such as 0.95")
+        case (.top, _):
+            (
+                "top needs the number of values to keep, found \(value.foundText)",
+                "use a number from 1 to \(Self.topLimit)"
+            )
+        case (.quantile, _):
+            ("quantile needs a fraction, found \(value.foundText)", "use a number from 0 to 1, such as 0.95")
         default: nil
         }
     }

@@ -29,12 +29,12 @@ extension TimePattern {
             let followsColon = self.fields[..<index].last == .literal(UInt8(ascii: ":"))
             switch self.fields[index] {
             case .minute where previous != .hour && next != .second && touchesDate:
-                return Problem(message: "has mm, the minute, inside a date", help: "write MM for the month")
+                return Problem(message: "has mm (minute) inside a date", help: "write MM for the month")
             case .month where previous == .hour && (followsColon || (monthCount > 1 && next != .day)):
-                return Problem(message: "has MM, the month, after the hour", help: "write mm for the minute")
+                return Problem(message: "has MM (month) after the hour", help: "write mm for the minute")
             case .fraction where previous == .minute && !self.has(.second):
                 return Problem(
-                    message: "has SS, the fraction of a second, after the minute",
+                    message: "has SS (fraction of a second) after the minute",
                     help: "write ss for the second"
                 )
             default: continue
@@ -50,12 +50,12 @@ extension TimePattern {
         guard hasHalfDayHour != self.fields.contains(.halfDay) else { return nil }
         guard hasHalfDayHour else {
             return Problem(
-                message: "has a for AM or PM, but no hh, an hour from 1 to 12",
+                message: "has a (AM or PM) but not hh (hour from 1 to 12)",
                 help: "write hh for hours from 1 to 12"
             )
         }
         return Problem(
-            message: "has hh, an hour from 1 to 12, but no a for AM or PM",
+            message: "has hh (hour from 1 to 12) but not a (AM or PM)",
             help: "write HH for hours from 0 to 23"
         )
     }

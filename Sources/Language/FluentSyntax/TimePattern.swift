@@ -87,7 +87,7 @@ package struct TimePattern: Hashable, Sendable {
     private mutating func addQuoted(_ rest: inout ArraySlice<UInt8>) throws(Problem) {
         let quote = rest.removeFirst()
         guard let end = rest.firstIndex(of: quote) else {
-            throw Problem(message: "has a quote that isn't closed", help: "write '' for one quote")
+            throw Problem(message: "has an unclosed quote", help: "write '' for a literal quote")
         }
         // Two consecutive quotes denote a literal quote.
         self.fields += end == rest.startIndex ? [.literal(quote)] : rest[..<end].map { .literal($0) }
@@ -127,14 +127,14 @@ package struct TimePattern: Hashable, Sendable {
             switch letter {
             case "Y": "write yyyy for the year"
             case "D": "write dd for the day of the month"
-            case "T": "write 'T' for the letter itself"
+            case "T": "write 'T' for a literal T"
             case "n", "N", "f": "write SSS for milliseconds, SSSSSS for microseconds"
-            default: "write letters of \(Self.letters), and others in quotes, as in 'T'"
+            default: "use the fields \(Self.letters), and quote literal letters, as in 'T'"
             }
         let message =
             self.letters.contains(letter)
-            ? "has \(written), which is no field; \(letter) is one in other numbers"
-            : "has the letter \(letter)\(count == 1 ? "" : " in \(written)"), which is no field"
+            ? "has \(written), which is the wrong number of letters for the field \(letter)"
+            : "has the letter \(letter)\(count == 1 ? "" : " in \(written)"), which is not a valid field"
         return Problem(message: message, help: help)
     }
 }

@@ -32,13 +32,14 @@ package enum TimeSpan {
     package static func problem(with value: Constant, atLeast minimum: Int64) -> String? {
         guard let milliseconds = Self.milliseconds(of: value) else {
             let found = value.optionText.map { "\"\($0)\"" } ?? value.foundText
-            return "needs a time of at most 36525 days, found \(found)"
+            return "needs a duration of at most 36525 days, found \(found)"
         }
         guard milliseconds < minimum else { return nil }
-        return minimum == 0 ? "can't be negative" : "can't be shorter than \(minimum) ms"
+        return minimum == 0 ? "cannot be negative" : "cannot be shorter than \(minimum) ms"
     }
 
-    package static let offsetAdvice = "write milliseconds, or \"5 min\" or \"-1 h\", and not the later one first"
+    package static let offsetAdvice =
+        "write milliseconds, or a duration such as \"5 min\" or \"-1 h\"; :from must not be later than :to"
 
     /// Returns a signed duration in milliseconds, or nil if the value is not a duration or its magnitude exceeds
     /// ``millisecondsLimit``.
@@ -54,7 +55,7 @@ package enum TimeSpan {
     package static func offsetProblem(with value: Constant) -> String? {
         guard Self.offsetMilliseconds(of: value) == nil else { return nil }
         let found = value.optionText.map { "\"\($0)\"" } ?? value.foundText
-        return "needs a time of at most 36525 days, with or without a sign, found \(found)"
+        return "needs a positive or negative duration of at most 36525 days, found \(found)"
     }
 
     /// Formats a duration in the shortest exact form, such as `5 min` or `1500 ms`.

@@ -96,7 +96,7 @@ package struct ControlClient: Sendable {
             self.security = try TLSContext.client(trusting: authority)
         } catch {
             throw ControlAccessError(
-                reason: "can't use the certificates in '\(authority ?? "the system's store")': \(error)"
+                reason: "cannot use the certificates in '\(authority ?? "the system's store")': \(error)"
             )
         }
     }
@@ -160,7 +160,9 @@ package struct ControlClient: Sendable {
         }
         let text = problems.joined(separator: "; ")
         let nodes = problems.count == 1 ? "the node at \(text)" : "any node (\(text))"
-        throw .node("can't ask \(nodes); check that it runs, and name another with --server or WEIR_SERVER")
+        throw .node(
+            "cannot connect to \(nodes); check that a node is running, or specify another with --server or WEIR_SERVER"
+        )
     }
 
     /// The reason why no response was received.
@@ -266,7 +268,8 @@ extension ControlClient {
     private static func reason(_ error: any Error) -> String {
         guard (error as? TLSError)?.kind == .untrustedCertificate else { return ConnectionFailure.reason(error) }
         return
-            "its certificate isn't of an authority that this machine trusts: name a PEM file with that in WEIR_AUTHORITY"
+            "its certificate is not signed by a trusted authority (set WEIR_AUTHORITY to a PEM file with the CA "
+            + "certificate)"
     }
 
 }

@@ -29,7 +29,9 @@ extension RemoteCluster: DataLog {
     private func post(_ body: [UInt8], to name: String) -> Result<[UInt8], ClusterError> {
         Result { () throws(ClusterError) in
             let answer = try self.impatient.ask(.post, "/v1/log/" + name, body: body)
-            guard answer.status == 200 else { throw .refused("the node has no transactional store: upgrade it") }
+            guard answer.status == 200 else {
+                throw .refused("the node does not support the transactional store; upgrade it")
+            }
             return answer.body
         }
     }

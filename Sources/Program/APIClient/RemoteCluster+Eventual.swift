@@ -9,7 +9,7 @@ extension RemoteCluster {
             Result { () throws(ClusterError) in
                 let answer = try self.ask(.post, "/v1/log/eventual", body: call)
                 guard answer.status == 200 else {
-                    throw .refused("the node has no eventually consistent data: upgrade it")
+                    throw .refused("the node does not support eventually consistent data; upgrade it")
                 }
                 return answer.body
             }

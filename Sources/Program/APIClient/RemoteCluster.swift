@@ -44,7 +44,7 @@ package struct RemoteCluster: ClusterAccess {
 
     private static func detail(of answer: ControlClient.Answer) -> String {
         let problem = try? JSONDecoder().decode(ProblemDocument.self, from: Data(answer.body))
-        return problem?.detail ?? "the node answered \(answer.status)"
+        return problem?.detail ?? "the node responded with status \(answer.status)"
     }
 
     private func ask<Value: Decodable>(
@@ -58,7 +58,9 @@ package struct RemoteCluster: ClusterAccess {
         do {
             return try JSONDecoder().decode(type, from: Data(answer.body))
         } catch {
-            throw .node("can't read the node's answer: \(error); run the same weir everywhere")
+            throw .node(
+                "cannot decode the node's response: \(error); use the same version of weir on the client and the nodes"
+            )
         }
     }
 
@@ -70,7 +72,7 @@ package struct RemoteCluster: ClusterAccess {
         // A retried request is recognised only if its bytes are identical.
         encoder.outputFormatting = .sortedKeys
         guard let data = try? encoder.encode(value) else {
-            preconditionFailure("texts and numbers always encode")
+            preconditionFailure("strings and numbers always encode")
         }
         return Array(data)
     }
@@ -99,7 +101,7 @@ package struct RemoteCluster: ClusterAccess {
         let answer = try self.ask(.get, Self.path(group, key) + query)
         guard answer.status == 200 else { return nil }
         guard let version = answer.entityTag.flatMap({ UInt64($0.filter(\.isNumber)) }) else {
-            throw .node("can't read the node's answer: it has no version; run the same weir everywhere")
+            throw .node("the node's response has no version; use the same version of weir on the client and the nodes")
         }
         return KeyValueStore.Item(value: answer.body, version: version)
     }

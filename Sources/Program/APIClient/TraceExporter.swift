@@ -80,7 +80,7 @@ package final class TraceExporter: Sendable {
                 }
             }
         } catch {
-            throw ControlAccessError(reason: "can't send traces to \(collector.text): \(error)")
+            throw ControlAccessError(reason: "cannot send traces to \(collector.text): \(error)")
         }
     }
 
@@ -134,10 +134,10 @@ package final class TraceExporter: Sendable {
         case nil, 429, 502, 503, 504:
             self.keep(spans)
             self.state.withLock { $0.pause.failed(retryAfter: answer?.retryAfter) }
-            self.note(status.map { "it answers \($0)" } ?? "nobody answers there")
+            self.note(status.map { "the collector responded with status \($0)" } ?? "the collector did not respond")
             return false
         case .some(let status):
-            self.note("it refuses them with \(status)")
+            self.note("the collector rejected them with status \(status)")
             return true
         }
     }
@@ -159,9 +159,11 @@ package final class TraceExporter: Sendable {
         }
         guard isNew else { return }
         if let problem {
-            self.log("can't send traces to \(self.collector.text): \(problem); see OTEL_EXPORTER_OTLP_ENDPOINT")
+            self.log("cannot send traces to \(self.collector.text): \(problem); see OTEL_EXPORTER_OTLP_ENDPOINT")
         } else if droppedCount > 0 {
-            self.log("\(self.collector.text) takes traces again; \(droppedCount) spans were dropped meanwhile")
+            self.log(
+                "\(self.collector.text) is accepting traces again; \(droppedCount) spans were dropped in the meantime"
+            )
         }
     }
 }
@@ -212,7 +214,8 @@ struct CollectorAddress {
         else {
             throw ControlAccessError(
                 reason:
-                    "can't send traces to '\(text.contains("@") ? "…" : text)': it must be an address like http://127.0.0.1:4318, in OTEL_EXPORTER_OTLP_ENDPOINT"
+                    "cannot send traces to '\(text.contains("@") ? "…" : text)': the address is invalid; set "
+                    + "OTEL_EXPORTER_OTLP_ENDPOINT to a URL such as http://127.0.0.1:4318"
             )
         }
         // Omit any credentials in the URL.

@@ -17,7 +17,9 @@ package enum CommandLineProgram {
         OpenFilesLimit.raise()
         let console = Console(streams: StandardStreams(), shape: StandardShape())
         guard !CommandLine.arguments.isEmpty else {
-            console.note("error: can't read the command line: /proc isn't there; mount it: mount -t proc proc /proc")
+            console.note(
+                "error: cannot read the command line, because /proc is not mounted; run: mount -t proc proc /proc"
+            )
             exit(CommandStatus.refused.code)
         }
         let status = self.run(Array(CommandLine.arguments.dropFirst()), console: console)
@@ -93,10 +95,9 @@ package enum CommandLineProgram {
         }
         let names = RootCommand.shownCommandNames
         guard !first.hasSuffix(".fl") else {
-            return "can't run the command '\(first)': it is a program, not a command; try 'weir run \(first)'"
+            return "'\(first)' is a program, not a command; try 'weir run \(first)'"
         }
         let nearest = NearestName.of(first, among: names).map { "did you mean '\($0)'? " } ?? ""
-        return "can't run the command '\(first)': there is no such command; \(nearest)"
-            + "there are \(names.joined(separator: ", "))"
+        return "unknown command '\(first)'; \(nearest)the commands are \(names.joined(separator: ", "))"
     }
 }

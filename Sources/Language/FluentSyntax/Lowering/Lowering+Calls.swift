@@ -14,7 +14,7 @@ extension Lowering {
         if let name = items[0].symbol, self.scope.local(name) == nil, case .actor = self.globals[name]?.role {
             return self.fail(
                 "not-a-function",
-                "\(name) is an actor and can't be called",
+                "\(name) is an actor and cannot be called",
                 help: "send it a message: (! (actor \(name)) (message argument))",
                 at: items[0].range
             )
@@ -22,7 +22,7 @@ extension Lowering {
         if case .global(let name) = function.kind, case .job = self.globals[name]?.role {
             return self.fail(
                 "not-a-function",
-                "\(name) is a job and can't be called",
+                "\(name) is a job and cannot be called",
                 help: "submit it: (submit-job \(name))",
                 at: items[0].range
             )
@@ -112,7 +112,7 @@ extension Lowering {
         guard isWrong, !self.diagnostics.hasError(in: order.range) else { return }
         self.diagnostics.error(
             "sort-order",
-            "the order of \(builtin.name) is < or >, and comes before the list",
+            "the sort order of \(builtin.name) must be < or >, and must come before the list",
             help: "write (\(builtin.name) \(builtin == .sort ? "" : "function ")> list) for descending order",
             at: order.range
         )
@@ -123,8 +123,8 @@ extension Lowering {
         guard case .global(let name) = value.kind, case .job = self.globals[name]?.role else { return }
         self.diagnostics.error(
             "not-submitted",
-            "\(builtin.name) needs a submitted job, and \(name) is the definition of one",
-            help: "submit it, and keep what that gives: (let ((job (submit-job \(name)))) … (\(builtin.name) job))",
+            "\(builtin.name) needs a submitted job, but \(name) is a job definition",
+            help: "submit the job and use the result: (let ((job (submit-job \(name)))) … (\(builtin.name) job))",
             at: value.range
         )
     }

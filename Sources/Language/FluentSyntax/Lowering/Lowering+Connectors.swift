@@ -79,7 +79,7 @@ extension Lowering {
                 self.diagnostics.error(
                     "duplicate-option",
                     "the option :\(name) is given twice",
-                    help: "it is given at \(self.place(first)) already: remove one",
+                    help: "it is already given at \(self.place(first)); remove one of them",
                     at: item.range
                 )
             } else {
@@ -131,7 +131,7 @@ extension Lowering {
             guard case .connector(_, let arguments, let options) = call.kind else { return call }
             if let option = options.first {
                 let message = "dead-letter has no option :\(option.name)"
-                let help = "give it to the sink: (dead-letter (distributed-path \"…\" :overwrite true))"
+                let help = "set the option on the sink: (dead-letter (distributed-path \"…\" :overwrite true))"
                 return self.fail("unknown-option", message, help: help, at: value.range)
             }
             guard arguments.count == 1 else {
@@ -168,8 +168,8 @@ extension Lowering {
         guard let word = constant.optionText else {
             return self.fail(
                 "option-type",
-                ":\(option) takes a word, found \(value.description)",
-                help: "right are \(list)",
+                ":\(option) must be a symbol, keyword or string, found \(value.description)",
+                help: "valid values are \(list)",
                 at: value.range
             )
         }
@@ -177,8 +177,8 @@ extension Lowering {
             let nearest = NearestName.find(word, among: words).map { "did you mean '\($0)? " } ?? ""
             return self.fail(
                 "option-value",
-                ":\(option) can't be \(word)",
-                help: "\(nearest)right are \(list)",
+                ":\(option) cannot be \(word)",
+                help: "\(nearest)valid values are \(list)",
                 at: value.range
             )
         }
@@ -213,11 +213,11 @@ extension Lowering {
         let isUnion = use == .batchSource && found == ConnectorName.union.rawValue
         self.diagnostics.error(
             "option-type",
-            "\(role) can't be \(found)",
+            "\(role) cannot be \(found)",
             help: isUnion
                 ? "union is for streams; a batch job reads several inputs with (distributed-files \"a/*\" \"b/*\"), "
                     + "and (source-file) returns the file of a record"
-                : "right are \(right.joined(separator: ", "))",
+                : "use one of \(right.joined(separator: ", "))",
             at: value.range
         )
     }

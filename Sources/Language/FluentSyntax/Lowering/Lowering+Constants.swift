@@ -58,8 +58,8 @@ extension Lowering {
         guard !seen.insert(key.asComparedKey).inserted else { return }
         self.diagnostics.error(
             "duplicate-key",
-            "this key is in the map already",
-            help: "a keyword and the string of the same text are one key, and so are 1 and 1.0",
+            "duplicate key in this map",
+            help: "a keyword and a string with the same text are the same key, and so are 1 and 1.0",
             at: range
         )
     }

@@ -2,10 +2,11 @@ extension Lowering {
     mutating func lowerIf(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard (3...4).contains(items.count) else {
             let found = items.count - 1
-            let help = found > 3 ? "put several forms into (do …)" : "write \(SpecialForm.if.usage)"
+            let help = found > 3 ? "wrap multiple forms in (do …)" : "write \(SpecialForm.if.usage)"
             return self.fail(
                 "malformed-form",
-                "if takes a condition, a result and perhaps another one, found \(found) form\(found == 1 ? "" : "s")",
+                "if takes a condition, a result and an optional else result, found \(found) "
+                    + "form\(found == 1 ? "" : "s")",
                 help: help,
                 at: range
             )
@@ -96,7 +97,7 @@ extension Lowering {
         self.diagnostics.error(
             "unreachable-clause",
             "this clause is never reached",
-            help: "the clause at \(self.place(decided)) always holds: put it last",
+            help: "the clause at \(self.place(decided)) always matches; move it to the end",
             at: range
         )
     }
@@ -115,7 +116,7 @@ extension Lowering {
                 _ = self.malformed(.attempt, "try takes one catch, then one finally", at: item.range)
             default:
                 guard catchForm == nil, finallyForm == nil else {
-                    _ = self.malformed(.attempt, "the body of try stands before catch and finally", at: item.range)
+                    _ = self.malformed(.attempt, "the body of try must come before catch and finally", at: item.range)
                     continue
                 }
                 body.append(item)
@@ -152,7 +153,7 @@ extension Lowering {
     /// `->>` passes the value as the last argument instead.
     mutating func lowerThread(_ form: SpecialForm, _ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard items.count >= 2 else {
-            return self.malformed(form, "\(form.rawValue) needs a value to begin with", at: range)
+            return self.malformed(form, "\(form.rawValue) needs an initial value", at: range)
         }
         var value = items[1]
         for (index, step) in items.dropFirst(2).enumerated() {
@@ -163,8 +164,9 @@ extension Lowering {
             guard step.lambdaParameters == nil else {
                 return self.fail(
                     "malformed-form",
-                    "a function as a step of \(form.rawValue) would get the value among its parameters",
-                    help: "put it into parentheses of its own: ((lambda (x) …))",
+                    "a lambda cannot be a step of \(form.rawValue), because the value would be inserted into the "
+                        + "lambda form",
+                    help: "wrap it in another pair of parentheses: ((lambda (x) …))",
                     at: step.range
                 )
             }
@@ -177,7 +179,7 @@ extension Lowering {
             default:
                 return self.malformed(
                     form,
-                    "a step of \(form.rawValue) is a function or a call, found \(step.description)",
+                    "a step of \(form.rawValue) must be a function or a call, found \(step.description)",
                     at: step.range
                 )
             }

@@ -46,7 +46,7 @@ extension Lowering {
             for item in items.dropFirst() where item.keywordName == nil { _ = self.lower(item) }
             return self.fail(
                 "malformed-form",
-                "\(name) takes options, and behind them a function",
+                "\(name) takes options followed by a function",
                 help: "write \(Self.transactionUsage)",
                 at: range
             )

@@ -53,7 +53,7 @@ extension Lowering {
         }
         guard count < items.count else { return parts }
         if items[count].symbol != "&" || items.count != count + 2 {
-            let message = "the remaining elements are bound by & and one name, at the end of the pattern"
+            let message = "a rest pattern must be & followed by one name, at the end of the pattern"
             self.diagnostics.error("malformed-form", message, help: "write [a b & others]", at: items[count].range)
         }
         let others = Expression.Kind.builtin(.drop, arguments: [constant(.integer(Int64(count))), value])
@@ -75,8 +75,8 @@ extension Lowering {
                 self.diagnostics.error(
                     "malformed-form",
                     "a pattern has no option \(key.description)",
-                    help: "bind the map to a name and use (get map key default); a field of this name is written "
-                        + "as a string",
+                    help: "bind the map to a name and use (get map key default); to match a field with this name, "
+                        + "write the key as a string",
                     at: key.range
                 )
                 self.refusedNames.formUnion(target.patternNames)
@@ -117,7 +117,7 @@ extension Lowering {
         if isMixed, !isOwn { return true }
         self.diagnostics.warning(
             "ambiguous-binding",
-            "this is read as a name and its value, not as a pattern",
+            "this is interpreted as a name and its value, not as a pattern",
             help: "put each binding in parentheses: ((name value)…) or (([a b] value)…)",
             at: first.range
         )

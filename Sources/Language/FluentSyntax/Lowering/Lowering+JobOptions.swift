@@ -118,7 +118,7 @@ extension Lowering {
     private mutating func reportShape(_ label: String, _ found: String, _ shape: FunctionShape, at range: SourceRange) {
         self.diagnostics.error(
             "argument-count",
-            "the function of \(label) doesn't fit: \(found)",
+            "the function for \(label) takes the wrong number of arguments: \(found)",
             help: "write \(shape.usage)",
             at: range
         )
@@ -129,15 +129,16 @@ extension Lowering {
         guard case .constant(.builtin(let builtin)) = value.kind else { return }
         let reason: String
         switch builtin {
-        case .count: reason = "a count of counts isn't the count: emit 1 for each record and combine with sum"
-        case .countDistinct: reason = "a distinct count of distinct counts says nothing: leave :combiner out"
-        case .mean: reason = "a mean of means isn't the mean: leave :combiner out"
+        case .count:
+            reason = "counting partial counts does not give the total; emit 1 for each record and combine with sum"
+        case .countDistinct: reason = "distinct counts cannot be combined; remove :combiner"
+        case .mean: reason = "the mean of partial means is not the overall mean; remove :combiner"
         default: return
         }
         self.diagnostics.error(
             "not-combinable",
-            "\(builtin.name) can't be a combiner, because combiners run on their own results",
-            help: "\(reason); the planner ships partial states by itself",
+            "\(builtin.name) cannot be a combiner, because combiners run on their own results",
+            help: "\(reason); the planner applies partial aggregation automatically",
             at: value.range
         )
     }
@@ -152,8 +153,8 @@ extension Lowering {
         guard count < 1 else { return }
         self.diagnostics.error(
             "option-value",
-            ":partitions is the number of output files, and can't be \(count)",
-            help: "give at least 1",
+            ":partitions is the number of output files, and cannot be \(count)",
+            help: "use a value of at least 1",
             at: value.range
         )
     }

@@ -64,7 +64,8 @@ extension Lowering {
         self.diagnostics.error(
             "missing-option",
             "\(name.symbol ?? "this job") has no \(Self.listed(missing))",
-            help: "\(Self.listed(kind.requiredOptions)) \(isOne ? "is" : "are") needed; the other options aren't",
+            help: "\(Self.listed(kind.requiredOptions)) \(isOne ? "is" : "are") required; the other options are "
+                + "optional",
             at: name.range
         )
     }

@@ -12,8 +12,10 @@ extension Lowering {
         guard place.stage == 0 else {
             self.diagnostics.error(
                 "malformed-form",
-                "a join is the first keyed stage of a processor: behind another nothing tells the source of a record",
-                help: "move it there, or write what it joins to topics and join those with another processor",
+                "a join must be the first keyed stage of a processor, because later stages do not know the source of a "
+                    + "record",
+                help:
+                    "make it the first keyed stage, or write its inputs to topics and join those in another processor",
                 at: clause.range
             )
             return nil
@@ -77,7 +79,7 @@ extension Lowering {
             self.diagnostics.error(
                 "duplicate-name",
                 "both sides of the join are :\(left.name)",
-                help: "read it twice, under two names, to join a source with itself",
+                help: "to join a source with itself, read it twice under two names",
                 at: right.range
             )
             return false
@@ -85,8 +87,8 @@ extension Lowering {
         if left.keyCount != right.keyCount || left.hasKeyList != right.hasKeyList {
             self.diagnostics.error(
                 "malformed-form",
-                "the keys of both sides can't be equal: they are of different forms",
-                help: "write one key on both sides, or as many in brackets",
+                "the keys of the two sides can never be equal, because they have different shapes",
+                help: "use a single key on both sides, or the same number of keys in brackets",
                 at: right.range
             )
             return false
@@ -109,8 +111,8 @@ extension Lowering {
         let found = other.isEmpty ? "a source without a name" : "the source :\(other)"
         self.diagnostics.error(
             "option-value",
-            "\(found) is on no side of the join, which would leave its records out",
-            help: "read it with another processor, or make it a part of a side: (union :\(left.name) (union …) …)",
+            "\(found) belongs to neither side of the join, so its records would be dropped",
+            help: "read it in another processor, or add it to one side: (union :\(left.name) (union …) …)",
             at: source.range
         )
         return false
@@ -152,7 +154,7 @@ extension Lowering {
         }
         guard !self.diagnostics.hasError(in: clause.range) else { return nil }
         guard let to = interval["to"] else {
-            let message = "join needs :to: by how much a right record may be later than a left one"
+            let message = "join needs :to, the maximum time by which a right record may follow a left record"
             return self.refuseJoin(message, at: clause.range)
         }
         return self.checkInterval(from: interval["from"], to: to) ? !functions.isEmpty : nil

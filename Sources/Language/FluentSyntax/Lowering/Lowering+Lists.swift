@@ -9,8 +9,8 @@ extension Lowering {
         case .nil, .boolean, .integer, .longInteger, .float, .string, .regex, .vector, .map, .quote:
             return self.fail(
                 "not-a-function",
-                "\(head.description) can't be called",
-                help: "write [1 2] or (list 1 2) for a list, do for several forms",
+                "\(head.description) cannot be called",
+                help: "write [1 2] or (list 1 2) for a list, or (do …) for a sequence of forms",
                 at: head.range
             )
         }
@@ -111,8 +111,8 @@ extension Lowering {
         let name = items.dropFirst().first?.symbol ?? "a name"
         return self.fail(
             "no-assignment",
-            "set! can't change \(name): names keep their values",
-            help: "bind the new value with let, or carry it along with fold or reduce",
+            "set! cannot change \(name): variables are immutable",
+            help: "bind the new value with let, or accumulate it with fold or reduce",
             at: items[0].range
         )
     }
@@ -124,7 +124,7 @@ extension Lowering {
         guard (1...2).contains(arguments.count) else {
             return self.fail(
                 "argument-count",
-                ":\(key) as a function takes a map and perhaps a default, got \(Self.counted(arguments.count))",
+                ":\(key) as a function takes a map and an optional default, got \(Self.counted(arguments.count))",
                 help: "write (:\(key) value) or (:\(key) value default)",
                 at: range
             )

@@ -68,7 +68,8 @@ extension Lowering {
             "unreachable-arm",
             "this clause is never reached",
             help:
-                "the pattern at \(self.place(earlier)) takes everything that this one would: put it last or remove one",
+                "the pattern at \(self.place(earlier)) matches everything that this one does; move it to the end or "
+                + "remove one of them",
             at: range
         )
     }
@@ -86,7 +87,7 @@ extension Lowering {
         case .regex:
             return self.refusePattern(
                 node,
-                "a regular expression isn't a pattern",
+                "a regular expression cannot be used as a pattern",
                 help: "write (when text (re-match #\"…\" text))"
             )
         }
@@ -106,7 +107,7 @@ extension Lowering {
         guard names.insert(name).inserted else {
             return self.refusePattern(
                 node,
-                "\(name) comes twice in one pattern",
+                "\(name) appears twice in one pattern",
                 help: "give each part its own name and compare them: (when [a b] (= a b))"
             )
         }
@@ -133,7 +134,7 @@ extension Lowering {
         guard let word = head.symbol else {
             return self.refusePattern(
                 node,
-                "expected a symbol at the beginning of a pattern in parentheses, found \(head.description)",
+                "a pattern in parentheses must start with a symbol, found \(head.description)",
                 help: "write [a b] for a list of two elements"
             )
         }
@@ -143,7 +144,7 @@ extension Lowering {
         guard items.count == 3 else {
             return self.refusePattern(
                 node,
-                "a guarded pattern has a pattern and a condition",
+                "a guarded pattern needs a pattern and a condition",
                 help: "write (when pattern condition)"
             )
         }
@@ -177,7 +178,7 @@ extension Lowering {
         case .symbol, .list, .vector, .map, .regex:
             _ = self.refusePattern(
                 node,
-                "the keys of a map pattern are written out, found \(node.description)",
+                "the keys of a map pattern must be literals, found \(node.description)",
                 help: "write {:name pattern}"
             )
             return nil

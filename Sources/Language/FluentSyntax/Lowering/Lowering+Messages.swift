@@ -141,7 +141,7 @@ extension Lowering {
             guard let nearest = NearestName.find(name, among: messages.keys) else { return }
             self.diagnostics.warning(
                 "unknown-message",
-                "no actor of this program takes the message \(name)",
+                "no actor in this program handles the message \(name)",
                 help: "did you mean \(nearest)?",
                 at: range
             )
@@ -150,8 +150,8 @@ extension Lowering {
         guard asks, counts.contains(count), !counts.contains(count + 1) else { return }
         self.diagnostics.warning(
             "unanswered-message",
-            "no clause for \(name) takes where its answer goes",
-            help: "? adds that as the last argument: write ((\(name) … reply-to) (! reply-to value))",
+            "no clause for \(name) has a parameter for the reply address",
+            help: "? passes the reply address as the last argument; write ((\(name) … reply-to) (! reply-to value))",
             at: range
         )
     }
@@ -235,7 +235,7 @@ extension Lowering {
         case .message(let head, _) where SpecialForm.isForm(head):
             self.diagnostics.error(
                 "reserved-name",
-                "no message can be called \(head), which is a form of the language",
+                "a message cannot be named \(head), because that is a special form",
                 help: "choose another name",
                 at: range
             )
@@ -251,8 +251,8 @@ extension Lowering {
         else { return false }
         self.diagnostics.error(
             "malformed-form",
-            "\(name) stands for any message here, and isn't used",
-            help: "write ((\(name)) …) for the message \(name), or (_ …) for all that are left",
+            "\(name) is a variable that matches any message here, and it is never used",
+            help: "write ((\(name)) …) for the message \(name), or (_ …) for all other messages",
             at: parts[0].range
         )
         return true
@@ -270,7 +270,7 @@ extension Lowering {
         guard (1...2).contains(arguments.count) else {
             return self.fail(
                 "argument-count",
-                "spawn-actor takes a type and perhaps a key, got \(Self.counted(arguments.count))",
+                "spawn-actor takes a type and an optional key, got \(Self.counted(arguments.count))",
                 help: "write \(Self.spawnUsage)",
                 at: range
             )
@@ -288,18 +288,27 @@ extension Lowering {
         guard let known = placements[name] else {
             let nearest = NearestName.find(name, among: placements.keys).map { "did you mean \($0)?" }
             let help =
-                nearest ?? "define it with define-distributed-actor; (discover-actors 'type) finds those of others"
+                nearest ?? "define it with define-distributed-actor, or use (discover-actors 'type) to find actors of "
+                + "other programs"
             self.diagnostics.error("unknown-name", "this program has no actor \(name)", help: help, at: type.range)
             return
         }
         let problem: (String, help: String)? =
             switch (known, hasKey) {
-            case (.singleton, true): ("\(name) takes no key: there is one of it", "write (\(builtin.name) \(name))")
-            case (.keyed, false): ("\(name) needs a key: there is one for each", "write (\(builtin.name) \(name) key)")
+            case (.singleton, true):
+                ("\(name) takes no key, because it is a singleton", "write (\(builtin.name) \(name))")
+            case (.keyed, false):
+                ("\(name) needs a key, because there is one actor per key", "write (\(builtin.name) \(name) key)")
             case (.anywhere, true) where builtin == .spawnActor:
-                ("\(name) takes no key: each new one gets its own", "write :placement 'keyed to have one for each key")
+                (
+                    "\(name) takes no key, because a key is generated for each new actor",
+                    "write :placement 'keyed to have one actor per key"
+                )
             case (.anywhere, _) where builtin == .actorAddress:
-                ("\(name) can't be found by a key", "keep what spawn-actor answers, or write :placement 'keyed")
+                (
+                    "\(name) cannot be looked up by key",
+                    "keep the address that spawn-actor returns, or write :placement 'keyed"
+                )
             default: nil
             }
         guard let problem else { return }

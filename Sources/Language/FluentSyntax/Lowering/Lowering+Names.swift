@@ -15,7 +15,7 @@ extension Lowering {
         if let usage = SpecialForm.usage(of: name) {
             return self.fail(
                 "not-a-value",
-                "\(name) is a form of the language, not a value",
+                "\(name) is a special form, not a value",
                 help: "write \(usage)",
                 at: range
             )
@@ -24,19 +24,19 @@ extension Lowering {
         if let setting = StreamSetting(rawValue: name) {
             return self.fail(
                 "not-a-value",
-                "\(name) makes \(setting.isWindow ? "a window" : "a setting") when it is called",
+                "\(name) must be called to create \(setting.isWindow ? "a window" : "a setting")",
                 help: "write \(setting.usage)",
                 at: range
             )
         }
         if let form = DataForm(rawValue: name) {
-            let message = "\(name) makes \(form.noun) when it is called"
+            let message = "\(name) must be called to create \(form.noun)"
             return self.fail("not-a-value", message, help: "write \(form.usage)", at: range)
         }
         if let builtin = Builtin(name: name) {
             if builtin.isMiddleware { return self.lowerMiddleware(builtin, [], range: range) }
             guard !builtin.repeatsCode, ![.withLock, .withCircuitBreaker, .consume, .fnil].contains(builtin) else {
-                let message = "\(name) works where it is called, and can't be handed on"
+                let message = "\(name) must be called directly and cannot be passed as a value"
                 return self.fail("not-a-value", message, help: "write \(builtin.usage)", at: range)
             }
             return Expression(.constant(.builtin(builtin)), range: range)
@@ -48,7 +48,7 @@ extension Lowering {
     private mutating func failUncalledConnector(_ name: String, at range: SourceRange) -> Expression {
         self.fail(
             "not-a-value",
-            "\(name) makes a source or sink when it is called",
+            "\(name) must be called to create a source or sink",
             help: "write (\(name))",
             at: range
         )
@@ -62,20 +62,21 @@ extension Lowering {
 
     private func advice(onUnknown name: String) -> String {
         if self.namesBeingBound.contains(name) {
-            return "let binds it after its value: use letrec for a function that calls itself"
+            return "a let binding is not visible in its own value; use letrec for a recursive function"
         }
-        if name == "_" { return "_ stands for anything in a pattern, and has no value" }
+        if name == "_" { return "_ is a wildcard in patterns and has no value" }
         if let form = SpecialForm.form(containing: name) {
-            return "\(name) belongs into \(form): \(self.usage(of: form))"
+            return "\(name) is only valid inside \(form): \(self.usage(of: form))"
         }
         if name == "window" || name == "aggregate" {
-            return "\(name) belongs into define-stream-processor: \(self.usage(of: "define-stream-processor"))"
+            return "\(name) is only valid inside define-stream-processor: \(self.usage(of: "define-stream-processor"))"
         }
         if name == ActorForms.receive {
-            return "receive belongs into define-distributed-actor: \(self.usage(of: "define-distributed-actor"))"
+            return "receive is only valid inside define-distributed-actor: "
+                + "\(self.usage(of: "define-distributed-actor"))"
         }
         if name == ActorForms.onFailure {
-            return "on-failure belongs into define-supervisor: \(self.usage(of: "define-supervisor"))"
+            return "on-failure is only valid inside define-supervisor: \(self.usage(of: "define-supervisor"))"
         }
         if let known = Self.otherLanguages[name] { return known }
         if name.hasPrefix("+"), case .integer = NumberText.parse(String(name.dropFirst())) {
@@ -97,7 +98,7 @@ extension Lowering {
         "def": "use define",
         "defn": "use (define (name a b) body…)",
         "defun": "use (define (name a b) body…)",
-        "let*": "use let: its bindings see the earlier ones",
+        "let*": "use let, in which each binding can refer to earlier ones",
         "progn": "use do",
         "require": "write (import \"file.fl\") at the top level",
         "include": "write (import \"file.fl\") at the top level",
@@ -111,7 +112,7 @@ extension Lowering {
         "remainder": "use rem",
         "string-append": "use str",
         "to-string": "use str",
-        "setq": "values don't change: use let",
+        "setq": "variables are immutable; use let",
         "loop": "use for over a range, or a function that calls itself",
         "while": "use for over a range, or a function that calls itself",
         "delete!": "write (remove! m key)",
@@ -124,7 +125,7 @@ extension Lowering {
         "migrate-actor": "use (migrate-actors-from node) or (rebalance-actors)",
         "sender": "? adds the reply address as the last argument of the message",
         "discover-services": "use (discover-service name) or (service-instances service)",
-        "recur": "call the function by its name: a tail call of itself takes no stack",
+        "recur": "call the function by name; a self-recursive tail call uses no stack space",
     ]
 
     /// Binds a name that a form introduces.
@@ -159,7 +160,7 @@ extension Lowering {
         guard SpecialForm.isForm(name) || SpecialForm.form(containing: name) != nil else { return true }
         self.diagnostics.error(
             "reserved-name",
-            "\(name) is a form of the language and can't be bound",
+            "\(name) is a special form and cannot be used as a variable name",
             help: "choose another name",
             at: range
         )

@@ -86,7 +86,12 @@ extension Lowering {
     ) {
         guard index < ProcessorForm.stepLimit else {
             if index == ProcessorForm.stepLimit {
-                self.reportLimit("steps", ProcessorForm.stepLimit, help: "put several into one map", at: clause.range)
+                self.reportLimit(
+                    "steps",
+                    ProcessorForm.stepLimit,
+                    help: "combine several steps into one map",
+                    at: clause.range
+                )
             }
             return
         }
@@ -106,7 +111,8 @@ extension Lowering {
         guard let parts = clause.elements, parts.count == 2 else {
             _ = self.fail(
                 "argument-count",
-                "\(step.rawValue) takes a function of the record here, got \((clause.elements?.count ?? 1) - 1)",
+                "\(step.rawValue) in a processor takes one argument, a function of the record, got "
+                    + "\((clause.elements?.count ?? 1) - 1)",
                 help: "write (\(step.rawValue) (lambda (record) …))",
                 at: clause.range
             )
@@ -120,8 +126,8 @@ extension Lowering {
     private mutating func reportSideBehindStage(_ clause: SyntaxNode) {
         self.diagnostics.error(
             "malformed-form",
-            "a side output stands before the keyed stages of a processor",
-            help: "move it there, or write those records to a topic and read it with another processor",
+            "a side output must come before the keyed stages of a processor",
+            help: "move it before them, or write the records to a topic and read it with another processor",
             at: clause.range
         )
     }
@@ -143,7 +149,7 @@ extension Lowering {
     }
 
     mutating func reportLimit(_ what: String, _ limit: Int, help: String, at range: SourceRange) {
-        self.diagnostics.error("form-limit", "a processor has at most \(limit) \(what)", help: help, at: range)
+        self.diagnostics.error("form-limit", "a processor can have at most \(limit) \(what)", help: help, at: range)
     }
 
     // MARK: Windows
@@ -163,7 +169,7 @@ extension Lowering {
             return self.refuseClause("expected a group-by with a key and an aggregate", at: parts[2].range)
         }
         guard group[2].headSymbol == "aggregate" else {
-            return self.refuseClause("expected an aggregate behind the key", at: group[2].range)
+            return self.refuseClause("expected an aggregate after the key", at: group[2].range)
         }
         let keys = self.lowerKeys(group[1], of: "group-by", named: ProcessorForm.keyOption, &options)
         self.reportRepeatedFields(keys)
@@ -227,9 +233,9 @@ extension Lowering {
     private mutating func reportField(_ name: String, at range: SourceRange) {
         self.diagnostics.error(
             "duplicate-name",
-            "an output record would have two fields \(name)",
+            "an output record would have two fields named \(name)",
             help: ProcessorForm.windowFields.contains(name)
-                ? "every output record has \(name) by itself: choose another name" : "choose another name",
+                ? "\(name) is added to every output record automatically; choose another name" : "choose another name",
             at: range
         )
     }
@@ -247,7 +253,7 @@ extension Lowering {
             return nil
         }
         if written.count > ProcessorForm.aggregateLimit {
-            let help = "define another processor for the others"
+            let help = "move the remaining aggregates to another processor"
             self.reportLimit("aggregates", ProcessorForm.aggregateLimit, help: help, at: node.range)
         }
         let seen = Set(taken.compactMap { $0 } + ProcessorForm.windowFields)
@@ -271,7 +277,7 @@ extension Lowering {
             self.diagnostics.error(
                 "malformed-form",
                 "expected an aggregate for :\(pair.name), found \(pair.value.description)",
-                help: "right are \(usages)",
+                help: "use one of \(usages)",
                 at: pair.value.range
             )
             return nil
@@ -280,9 +286,9 @@ extension Lowering {
             let names = AggregateName.allCases.map(\.rawValue)
             self.diagnostics.error(
                 "unknown-name",
-                "there is no aggregate \(head)",
+                "unknown aggregate \(head)",
                 help: (NearestName.find(head, among: names).map { "did you mean \($0)? " } ?? "")
-                    + "right are \(names.joined(separator: " "))",
+                    + "the aggregates are \(names.joined(separator: " "))",
                 at: parts[0].range
             )
             return nil
@@ -292,7 +298,7 @@ extension Lowering {
         guard count == needed || function == .count && count == 0 else {
             self.diagnostics.error(
                 "argument-count",
-                "the aggregate \(head) doesn't take \(Self.counted(count))",
+                "the aggregate \(head) does not take \(Self.counted(count))",
                 help: "write \(function.usage)",
                 at: pair.value.range
             )

@@ -42,7 +42,11 @@ extension Lowering {
     mutating func lowerSide(_ clause: SyntaxNode, at index: Int, _ options: inout [JobForm.Option]) {
         let items = clause.elements ?? []
         guard (3...4).contains(items.count), let name = items[1].keywordName else {
-            return self.refuseStep("side takes a name, a sink and perhaps a function", Self.sideUsage, at: clause.range)
+            return self.refuseStep(
+                "side takes a name, a sink and an optional function",
+                Self.sideUsage,
+                at: clause.range
+            )
         }
         let taken = options.contains { option in
             option.name.hasPrefix(ProcessorForm.sideNamePrefix) && option.value.constant == .keyword(name)
@@ -50,8 +54,8 @@ extension Lowering {
         if taken {
             self.diagnostics.error(
                 "duplicate-name",
-                "there is another side output :\(name)",
-                help: "its name says which output it is in checkpoints: choose another one",
+                "a side output named :\(name) already exists",
+                help: "the name identifies the output in checkpoints; choose a different name",
                 at: items[1].range
             )
         }
@@ -84,7 +88,7 @@ extension Lowering {
         guard let word = value.constant?.optionText, isRight(word) else {
             return self.fail(
                 "option-value",
-                ":\(option.name) of enrich can't be \(option.value.description)",
+                ":\(option.name) of enrich cannot be \(option.value.description)",
                 help: "write \(right)",
                 at: value.range
             )

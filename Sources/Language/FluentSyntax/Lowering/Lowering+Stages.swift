@@ -13,7 +13,7 @@ extension Lowering {
         _ options: inout [JobForm.Option]
     ) -> ProcessorForm.Stage? {
         guard place.stage < ProcessorForm.stageLimit else {
-            let help = "do several things in one process"
+            let help = "combine several stages into one process clause"
             self.reportLimit("keyed stages", ProcessorForm.stageLimit, help: help, at: clause.range)
             return nil
         }
@@ -31,14 +31,18 @@ extension Lowering {
         let functions = parts.clauses.compactMap { self.lowerStateful($0, of: kind, at: place.stage, &options) }
         guard functions.count == parts.clauses.count else { return nil }
         guard kind != .process || functions.contains("on-event") else {
-            return self.refuseStage(kind, "process needs an on-event", at: clause.range)
+            return self.refuseStage(kind, "process needs an on-event clause", at: clause.range)
         }
         guard Set(functions).count == functions.count else {
-            return self.refuseStage(kind, "process has one on-event, and at most one on-timer", at: clause.range)
+            return self.refuseStage(
+                kind,
+                "process takes exactly one on-event and at most one on-timer",
+                at: clause.range
+            )
         }
         let written = self.lowerStageOptions(parts.options, of: kind, at: place.stage, &options)
         guard kind != .deduplicate || written.contains("within") else {
-            let message = "deduplicate needs :within: for how long a key isn't let through again"
+            let message = "deduplicate needs :within, the period during which duplicates of a key are dropped"
             return self.refuseStage(kind, message, at: clause.range)
         }
         return ProcessorForm.Stage(
@@ -88,7 +92,7 @@ extension Lowering {
         _ options: inout [JobForm.Option]
     ) -> String? {
         guard kind == .process, let name = clause.headSymbol, ["on-event", "on-timer"].contains(name) else {
-            _ = self.refuseStage(kind, "\(kind.rawValue) can't have this clause", at: clause.range)
+            _ = self.refuseStage(kind, "this clause is not allowed in \(kind.rawValue)", at: clause.range)
             return nil
         }
         let shape: FunctionShape = name == "on-event" ? .event : .timer
@@ -126,8 +130,8 @@ extension Lowering {
         guard arguments.count == 1 else {
             return self.fail(
                 "argument-count",
-                "emit takes the record here, got \(Self.counted(arguments.count))",
-                help: "write (emit record): what follows gives it its key",
+                "emit takes only a record here, got \(Self.counted(arguments.count))",
+                help: "write (emit record); the following clauses determine its key",
                 at: range
             )
         }

@@ -41,16 +41,16 @@ extension Lowering {
         else { return false }
         let help: String
         if use.isSource, !connector.isSource {
-            help = "a stream reads its entries and their changes with (changes MAP)"
+            help = "use (changes MAP) to stream its entries and their changes"
         } else if use == .batchSource {
-            help = "it never ends, so only define-streaming-job and define-stream-processor can read it"
+            help = "this source is unbounded, so only define-streaming-job and define-stream-processor can read it"
         } else if !use.isSource, !connector.isSink {
             help = "write to the map itself"
         } else {
             self.checkIsStrong(defined, "a sink", at: value.range)
             return true
         }
-        self.diagnostics.error("option-type", "\(role) can't be \(name)", help: help, at: value.range)
+        self.diagnostics.error("option-type", "\(role) cannot be \(name)", help: help, at: value.range)
         return true
     }
 
@@ -65,10 +65,10 @@ extension Lowering {
             option.value.constant.map { ConnectorOption(name: option.name, value: $0) }
         }
         guard names.count == arguments.count, known.count == options.count else {
-            let help = "define the map at the top level, and give its name to lookup"
+            let help = "define the map at the top level, and pass its name to lookup"
             return self.fail(
                 "option-value",
-                "lookup can't compute its map for each record",
+                "lookup cannot compute its map for each record",
                 help: help,
                 at: value.range
             )

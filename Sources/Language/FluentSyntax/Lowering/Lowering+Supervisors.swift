@@ -47,10 +47,10 @@ extension Lowering {
             return strategy.optionText.map { .string(Array($0.utf8)) }
         case ("strategy", _):
             let names = SupervisorStrategy.allCases.map { "'\($0.rawValue)" }.joined(separator: ", ")
-            self.refuseValue(of: option, "who begins again with an actor that failed", help: "write one of \(names)")
+            self.refuseValue(of: option, "a restart strategy", help: "write one of \(names)")
         case ("within", let span?) where TimeSpan.problem(with: span, atLeast: 1) == nil:
             return TimeSpan.milliseconds(of: span).map { .integer($0) }
-        case ("within", _): self.refuseValue(of: option, "a span of time", help: TimeSpan.advice)
+        case ("within", _): self.refuseValue(of: option, "a duration", help: TimeSpan.advice)
         case (_, .integer(0...Self.restartsLimit)?): return value.constant
         default: self.refuseValue(of: option, "a number from 0 to \(Self.restartsLimit)", help: "write :max-restarts 3")
         }
@@ -64,7 +64,7 @@ extension Lowering {
             guard function == nil, clause.headSymbol == ActorForms.onFailure, let items = clause.elements,
                 items.count == 2
             else {
-                let message = "define-supervisor has options, and one on-failure with a function"
+                let message = "define-supervisor takes options and at most one on-failure clause with a function"
                 _ = self.malformed(.supervisor, message, at: clause.range)
                 continue
             }
@@ -105,7 +105,8 @@ extension Lowering {
     /// Reports an actor or supervisor whose own supervisor is ambiguous.
     mutating func checkSupervision(of name: String, at range: SourceRange) {
         guard let problem = self.globals.actors.supervisionProblem(of: name) else { return }
-        let help = "name each in the :children of one supervisor, or that one in its :supervisor"
+        let help =
+            "list each actor in the :children of one supervisor, or name that supervisor in the actor's :supervisor"
         self.diagnostics.error("supervision", problem, help: help, at: range)
     }
 }

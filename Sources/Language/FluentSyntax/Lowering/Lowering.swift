@@ -98,8 +98,8 @@ struct Lowering {
         if let problem = self.patternProblem?(pattern) {
             self.diagnostics.error(
                 "invalid-pattern",
-                "this regular expression doesn't compile: \(problem)",
-                help: "to match one of ( ) [ ] { } * + ? . ^ $ | itself, write a backslash before it",
+                "this regular expression does not compile: \(problem)",
+                help: "to match one of ( ) [ ] { } * + ? . ^ $ | literally, escape it with a backslash",
                 at: range
             )
         }
@@ -123,8 +123,8 @@ struct Lowering {
     mutating func failNesting(in range: SourceRange) -> Expression {
         self.fail(
             "nesting-limit",
-            "expressions are nested deeper than \(Self.depthLimit) levels once they are expanded",
-            help: "move parts into functions of their own",
+            "expressions are nested more than \(Self.depthLimit) levels deep after expansion",
+            help: "move some of the code into separate functions",
             at: range
         )
     }
@@ -173,7 +173,7 @@ struct Lowering {
             self.diagnostics.warning(
                 "unused-binding",
                 "\(name) is never used",
-                help: "remove it, or call it _\(name) to say that this is meant",
+                help: "remove it, or rename it to _\(name) if this is intentional",
                 at: local.range
             )
         }

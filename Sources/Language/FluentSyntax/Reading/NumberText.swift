@@ -21,7 +21,7 @@ enum NumberText {
         }
         let fractionStart = index + 1
         index = self.skipDigits(bytes, from: fractionStart, allowsUnderscores: false)
-        guard index > fractionStart else { return .malformed(advice: "write a digit after the point: 1.0") }
+        guard index > fractionStart else { return .malformed(advice: "write a digit after the decimal point: 1.0") }
         if index < bytes.count, bytes[index] | 0x20 == UInt8(ascii: "e") {
             index += 1
             if index < bytes.count, bytes[index] == UInt8(ascii: "-") || bytes[index] == UInt8(ascii: "+") {
@@ -42,7 +42,7 @@ enum NumberText {
             bytes.last == UInt8(ascii: "_")
             || zip(bytes, bytes.dropFirst()).contains { $0 == UInt8(ascii: "_") && $1 == UInt8(ascii: "_") }
         guard !hasStrayUnderscore else {
-            return .malformed(advice: "underscores stand between two digits: 60_000")
+            return .malformed(advice: "an underscore must be between two digits: 60_000")
         }
         let digits = bytes.filter { $0 != UInt8(ascii: "_") }
         if let value = Int64(String(decoding: digits, as: UTF8.self)) { return .integer(value) }
@@ -63,8 +63,8 @@ enum NumberText {
 
     private static func advice(_ bytes: [UInt8], stoppedAt index: Int) -> String {
         if index < bytes.count, bytes[index] | 0x20 == UInt8(ascii: "e") {
-            return "a number with an exponent has a point: 1.0e9"
+            return "a number with an exponent needs a decimal point: 1.0e9"
         }
-        return "numbers look like 42, -7, 60_000, 2.5 or 1.0e9; names can't begin with a digit"
+        return "numbers look like 42, -7, 60_000, 2.5 or 1.0e9; names cannot start with a digit"
     }
 }

@@ -30,7 +30,7 @@ extension Reader {
             self.diagnostics.error(
                 "unexpected-character",
                 "expected #t, #f or a regular expression #\"…\", found #\(word)",
-                help: "booleans are true and false, comments begin with ;",
+                help: "booleans are written true and false, and comments start with ;",
                 at: range
             )
             return nil
@@ -94,11 +94,11 @@ extension Reader {
 
     private static func adviceOnCharacter(_ text: String) -> String {
         switch text {
-        case ",": "elements are separated by spaces alone"
-        case "\u{201C}", "\u{201D}", "\u{201E}": "strings begin and end with a straight quote: \""
+        case ",": "separate elements with spaces, not commas"
+        case "\u{201C}", "\u{201D}", "\u{201E}": "enclose strings in straight quotes: \""
         case "\u{2018}", "\u{2019}", "`": "quote data with a straight single quote: 'name"
-        case "\\": "a backslash has a meaning only inside strings and regular expressions"
-        case "\u{A0}": "this is a no-break space: replace it by a normal one"
+        case "\\": "a backslash is only valid inside strings and regular expressions"
+        case "\u{A0}": "this is a no-break space; replace it with a normal space"
         default:
             "names consist of ASCII letters, digits and + - * / = < > ! ? % & | . _ : '; put other text into a string"
         }
@@ -118,12 +118,12 @@ extension Reader {
             self.diagnostics.error(
                 "number-range",
                 "\(word) is too large for a float",
-                help: "the largest is 1.7976931348623157e308",
+                help: "the largest float is 1.7976931348623157e308",
                 at: range
             )
             return SyntaxNode(.float(0), range: range)
         case .malformed(let advice):
-            self.diagnostics.error("invalid-number", "\(word) isn't a number", help: advice, at: range)
+            self.diagnostics.error("invalid-number", "\(word) is not a number", help: advice, at: range)
             return SyntaxNode(.integer(0), range: range)
         }
     }
@@ -149,8 +149,8 @@ extension Reader {
         else { return false }
         self.diagnostics.error(
             "invalid-utf8",
-            "expected text, found a byte that is zero",
-            help: "save the file as UTF-8, or name the program and not another file",
+            "expected text, found a NUL byte",
+            help: "save the file as UTF-8, or check that this is the program file",
             at: SourceRange(start: zero, end: zero + 1)
         )
         return true
@@ -169,7 +169,7 @@ extension Reader {
             }
             let rest = range.end - range.start > shown.count ? " …" : ""
             let otherCount = index + 1 == Self.shownInvalidCount ? ranges.count - Self.shownInvalidCount : 0
-            let others = otherCount > 0 ? ", and more such bytes in \(otherCount) other places" : ""
+            let others = otherCount > 0 ? ", and invalid bytes in \(otherCount) other places" : ""
             self.diagnostics.error(
                 "invalid-utf8",
                 "expected UTF-8, found byte\(shown.count == 1 ? "" : "s") \(shown.joined(separator: " "))\(rest)\(others)",

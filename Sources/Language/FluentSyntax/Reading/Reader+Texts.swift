@@ -51,7 +51,7 @@ extension Reader {
         self.diagnostics.error(
             "unterminated-text",
             "this \(what) has no closing \"",
-            help: "add \" where it ends; a \" inside it is written \\\"",
+            help: "add a closing \"; to include a \" in the text, write \\\"",
             at: SourceRange(start: start, end: start + (what == "string" ? 1 : 2))
         )
     }
@@ -73,8 +73,9 @@ extension Reader {
         self.position += length
         self.diagnostics.error(
             "invalid-escape",
-            byte < 0x20 ? "a backslash can't end a line of a string" : "\\\(shown) isn't an escape of strings",
-            help: "strings have \\n \\t \\r \\0 \\\\ \\\" and \\u{…}; regular expressions are written #\"…\"",
+            byte < 0x20
+                ? "a line in a string cannot end with a backslash" : "\\\(shown) is not a valid escape sequence",
+            help: "strings support \\n \\t \\r \\0 \\\\ \\\" and \\u{…}; regular expressions are written #\"…\"",
             at: SourceRange(start: start, end: self.position)
         )
     }
@@ -109,7 +110,7 @@ extension Reader {
         }
         self.diagnostics.error(
             "invalid-escape",
-            isClosed ? "this escape names no Unicode scalar" : "expected \\u{…} with hexadecimal digits",
+            isClosed ? "this escape sequence is not a valid Unicode scalar" : "expected \\u{…} with hexadecimal digits",
             help: "write one to six hexadecimal digits in braces: \\u{e9}",
             at: SourceRange(start: start, end: self.position)
         )

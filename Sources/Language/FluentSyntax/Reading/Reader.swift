@@ -105,7 +105,7 @@ package struct Reader {
         self.diagnostics.error(
             "nesting-limit",
             "forms are nested deeper than \(Self.nestingLimit) levels",
-            help: "move inner parts into functions of their own",
+            help: "move the inner forms into separate functions",
             at: SourceRange(start: start, end: start + 1)
         )
     }
@@ -147,7 +147,7 @@ package struct Reader {
         }
         self.diagnostics.error(
             "unexpected-bracket",
-            "this \(opening.closer) closes nothing: no \(opening.text) is open here",
+            "unexpected \(opening.closer): there is no matching \(opening.text)",
             help: "remove it, or add the missing \(opening.text)",
             at: closer
         )
@@ -180,7 +180,7 @@ package struct Reader {
             self.diagnostics.error(
                 "odd-map",
                 "this map has a key without a value",
-                help: "write keys and values in turn: {:name \"Ada\" :year 1815}",
+                help: "write a value after each key: {:name \"Ada\" :year 1815}",
                 at: last.range
             )
         }
@@ -229,7 +229,8 @@ package struct Reader {
         let others = self.frames.count - 2
         var help = "add \(innermost.opening.closer)"
         if let suspicion = self.suspicion {
-            help += " at the end, or before the form at \(self.place(suspicion.place)) if that isn't meant to be inside"
+            help +=
+                " at the end, or before the form at \(self.place(suspicion.place)) if that is not meant to be inside"
         } else if others > 0 {
             help += "; the outermost open \(self.frames[1].opening.text) is at \(self.place(self.frames[1].start))"
         }

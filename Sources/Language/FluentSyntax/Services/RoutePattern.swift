@@ -37,7 +37,7 @@ package struct RoutePattern: Hashable, Sendable {
                 throw Problem(message: "in the path \(text), write :\(part.dropFirst().dropLast()) instead of \(part)")
             }
             if case .parameter(let name) = segment, name.isEmpty || segments.contains(segment) {
-                throw Problem(message: "in the path \(text), each parameter needs a name of its own, as in /:id")
+                throw Problem(message: "in the path \(text), each parameter needs a unique name, as in /:id")
             }
             segments.append(segment)
         }

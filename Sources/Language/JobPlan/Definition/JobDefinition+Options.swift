@@ -24,7 +24,7 @@ extension JobOptionReader {
     /// Returns the definition if it is valid, and otherwise throws an error that contains all problems found.
     func accepted<Definition>(_ definition: Definition?) throws(JobDefinitionError) -> Definition {
         guard let definition, self.problems.isEmpty else {
-            precondition(!self.problems.isEmpty, "a definition is refused for a reason")
+            precondition(!self.problems.isEmpty, "a rejected definition must have at least one problem")
             throw JobDefinitionError(problems: self.problems)
         }
         return definition

@@ -27,8 +27,8 @@ extension JobOptionReader {
         if case .named(let types) = dialect.types, !dialect.hasHeader,
             types.keys.contains(where: { CSVDialect.position(named: $0) == nil })
         {
-            let help = "write :header true, or name them by position, as in :types {:column2 'float}"
-            self.refuse("types", of: call, "names columns, and there is no header", help: help)
+            let help = "write :header true, or refer to columns by position, as in :types {:column2 'float}"
+            self.refuse("types", of: call, "refers to columns by name, but there is no header", help: help)
         }
         return dialect
     }
@@ -41,11 +41,11 @@ extension JobOptionReader {
         guard let value = call.option("decimal"), value != .nil else { return }
         guard case .string(let bytes) = value, bytes.count == 1,
             [UInt8(ascii: ","), UInt8(ascii: ".")].contains(bytes[0])
-        else { return self.refuse("decimal", of: call, "is a comma or a point", help: "write :decimal \",\"") }
+        else { return self.refuse("decimal", of: call, "must be a comma or a point", help: "write :decimal \",\"") }
         dialect.decimal = bytes[0]
         if dialect.types == .text {
             let help = "write :types 'infer, or :types {:price 'float}"
-            self.refuse("decimal", of: call, "says how numbers are written, and all columns are text", help: help)
+            self.refuse("decimal", of: call, "has no effect, because all columns are text", help: help)
         }
     }
 
@@ -73,7 +73,7 @@ extension JobOptionReader {
         self.refuse(
             name,
             of: call,
-            "needs a string of one ASCII character that is neither a quote nor a line's end",
+            "needs a string of one ASCII character other than a quote or a line ending",
             help: name == "separator" ? "write \",\", \";\" or \"\\t\"" : ""
         )
         return nil
@@ -94,7 +94,7 @@ extension JobOptionReader {
         self.refuse(
             "types",
             of: call,
-            "needs 'infer or a map of columns and types, which are \(known)",
+            "needs 'infer or a map from columns to types; the types are \(known)",
             help: "write {:price 'float}"
         )
         return .text

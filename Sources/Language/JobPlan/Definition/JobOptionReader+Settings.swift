@@ -24,7 +24,7 @@ extension JobOptionReader {
             let count = closure.lambda.parameters.count
             self.report(
                 "parameter-count",
-                ":combiner takes one parameter, the list of values, not \(count)",
+                ":combiner must take one parameter, the list of values, but takes \(count)",
                 help: "write (lambda (values) …)",
                 option: "combiner"
             )
@@ -52,21 +52,21 @@ extension JobOptionReader {
     }
 
     private mutating func refuse(combiner builtin: Builtin) {
-        let rule = "a combiner may run any number of times, also none, also on its own results"
-        let advice = "leave :combiner out: the planner finds aggregates in :reduce and ships their partial states"
+        let rule = "a combiner may run zero or more times, including on its own results"
+        let advice = "remove :combiner; the planner detects aggregates in :reduce and applies partial aggregation"
         switch builtin {
         case .count, .countDistinct, .mean:
             self.report(
                 "combiner-not-repeatable",
-                "\(builtin.name) can't be a combiner: \(rule), and the \(builtin.name) of "
-                    + "\(builtin.name)s isn't the \(builtin.name) of the values",
+                "\(builtin.name) cannot be a combiner: \(rule), and the \(builtin.name) of \(builtin.name)s is not the "
+                    + "\(builtin.name) of the values",
                 help: advice,
                 option: "combiner"
             )
         default:
             self.report(
                 "combiner-not-repeatable",
-                "\(builtin.name) can't be a combiner: its result can't stand for the values it was made from",
+                "\(builtin.name) cannot be a combiner, because its result cannot replace its input values",
                 help: "write sum, min, max or (lambda (values) …)",
                 option: "combiner"
             )
@@ -163,7 +163,7 @@ extension JobOptionReader {
                 Diagnostic(
                     .error,
                     "option-value",
-                    ":format is one of \(RecordFormat.names.joined(separator: ", ")), not "
+                    ":format must be one of \(RecordFormat.names.joined(separator: ", ")), not "
                         + (value.optionText ?? value.typeName),
                     at: call.option("format") == nil ? self.place(of: "format") : call.range
                 )

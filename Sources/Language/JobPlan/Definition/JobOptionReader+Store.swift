@@ -21,7 +21,7 @@ extension JobOptionReader {
         guard let sink, sink.isStoreSink else { return }
         self.report(
             "option-type",
-            "the sink of :\(option) can't be \(sink.name)",
+            "the sink of :\(option) cannot be \(sink.name)",
             help: "write these records to files, a topic or (stdout)",
             option: option
         )

@@ -18,8 +18,8 @@ struct JobOptionReader {
         self.checkNames()
         let input = self.connector("input", noun: "a source", example: "(distributed-files \"books/*.txt\")")
         if let input, input.name == StreamSourceCall.union {
-            let help = "distributed-files takes several patterns; only streams read a union"
-            self.report("option-value", "a job that ends can't read a union", help: help, option: "input")
+            let help = "pass several patterns to distributed-files; only streaming jobs can read a union"
+            self.report("option-value", "a batch job cannot read a union", help: help, option: "input")
         }
         let output =
             self.actorSink(self.values["output"], option: "output")
@@ -39,9 +39,9 @@ struct JobOptionReader {
             if settings.isSorted, map != nil, self.form.options.allSatisfy({ $0.name != "reduce" }) {
                 self.report(
                     "option-value",
-                    "only what a :reduce writes can be sorted, and job \(self.form.name) has none",
-                    help: "add :reduce (lambda (key values) (for-each (lambda (v) (emit key v)) values)), or leave "
-                        + ":sorted out",
+                    "only the output of :reduce can be sorted, but job \(self.form.name) has no :reduce",
+                    help: "add :reduce (lambda (key values) (for-each (lambda (v) (emit key v)) values)), or remove "
+                        + ":sorted",
                     option: "output"
                 )
             }
@@ -128,7 +128,7 @@ struct JobOptionReader {
             }
             self.report(
                 "parameter-count",
-                ":\(name) can't be \(builtin.name), which takes another number of arguments",
+                ":\(name) cannot be \(builtin.name), which takes a different number of arguments",
                 help: "write \(shape)",
                 option: name
             )
@@ -137,7 +137,9 @@ struct JobOptionReader {
             let count = closure.lambda.parameters.count
             if parameterCounts.contains(count) { return closure }
             let expected =
-                name == "map" ? "one parameter, the record, or two, key and record" : "two parameters, key and values"
+                name == "map"
+                ? "one parameter (the record) or two (the key and the record)"
+                : "two parameters (the key and the values)"
             self.report(
                 "parameter-count",
                 ":\(name) takes \(expected), not \(count)",

@@ -39,7 +39,7 @@ extension DecodeStep {
             let names = fields.map(\.name).joined(separator: ", ")
             text += fields.isEmpty ? ", no fields" : ", fields \(names)"
         }
-        if case .elided = self.lines { text += ", lines not cut" }
+        if case .elided = self.lines { text += ", line splitting elided" }
         return text
     }
 }

@@ -128,7 +128,7 @@ extension StreamDefinition {
         var steps = [
             StreamStep("source", printer.text(self.input)),
             StreamStep("decode", decode),
-            StreamStep("time", time ?? "as the source gives it"),
+            StreamStep("time", time ?? "provided by the source"),
             StreamStep("watermark", self.settings.watermarkSummary),
             StreamStep("map", map),
         ]
@@ -191,7 +191,7 @@ extension StreamStage {
         case .join(let join):
             return [StreamStep("join", "\(self.shape), \(printer.text(join.function.lambda))"), map]
         case .process(let functions):
-            let life = functions.timeToLive.map { ", state kept \(TimeSpan.text(of: $0))" } ?? ""
+            let life = functions.timeToLive.map { ", state TTL \(TimeSpan.text(of: $0))" } ?? ""
             let timer = functions.onTimer.map { ", on timer \(printer.text($0.lambda))" } ?? ""
             let summary = "\(self.shape)\(life), on event \(printer.text(functions.onEvent.lambda))\(timer)"
             return [StreamStep("process", summary), map]
@@ -210,9 +210,9 @@ extension StreamDefinition {
 extension StreamDefinition.Settings {
     fileprivate var watermarkSummary: String {
         let bound = self.outOfOrdernessBound.map { "\(TimeSpan.text(of: $0)) behind the newest event time" }
-        let drift = self.driftLimit.map { ", splits wait that are \(TimeSpan.text(of: $0)) ahead" } ?? ""
+        let drift = self.driftLimit.map { ", splits pause when \(TimeSpan.text(of: $0)) ahead" } ?? ""
         let saysLateness = self.allowedLateness > 0 || self.late != nil
-        let standard = "as far behind as the source is known for\(saysLateness ? "" : ", of files alone none is late")"
+        let standard = "the source's default delay\(saysLateness ? "" : ", no late records if all sources are files")"
         return "\(bound ?? standard), idle after \(TimeSpan.text(of: self.idleAfter))"
             + drift
     }
@@ -227,10 +227,10 @@ extension WindowSpecification {
     var summary: String {
         switch self {
         case .tumbling(let size, let offset):
-            "tumbling, \(TimeSpan.text(of: size))" + (offset == 0 ? "" : ", moved by \(TimeSpan.text(of: offset))")
+            "tumbling, \(TimeSpan.text(of: size))" + (offset == 0 ? "" : ", offset by \(TimeSpan.text(of: offset))")
         case .clock(let window):
-            "\(window.count == 1 ? "tumbling" : "sliding"), \(window.lengthText) by the clock of \(window.zone)"
-                + (window.offset == 0 ? "" : ", moved by \(TimeSpan.text(of: window.offset))")
+            "\(window.count == 1 ? "tumbling" : "sliding"), \(window.lengthText) in time zone \(window.zone)"
+                + (window.offset == 0 ? "" : ", offset by \(TimeSpan.text(of: window.offset))")
         case .sliding(let size, let slide):
             "sliding, \(TimeSpan.text(of: size)), one every \(TimeSpan.text(of: slide))"
         case .session(let gap): "session, ended by \(TimeSpan.text(of: gap)) without a record"
@@ -246,7 +246,7 @@ extension TriggerSpecification {
         if let span = self.earlyMilliseconds { parts.append("every \(TimeSpan.text(of: span)) before the end") }
         if let count = self.earlyCount { parts.append("every \(count) records before the end") }
         parts.append("at the end")
-        parts.append(self.firesOnEachLateRecord ? "at each late record" : "for late records together")
+        parts.append(self.firesOnEachLateRecord ? "at each late record" : "for late records in batches")
         return parts.joined(separator: ", ")
     }
 }

@@ -25,7 +25,7 @@ package struct JobGraph: Sendable {
         memory: MemoryPlan,
         kernelsEnabled: Bool
     ) {
-        precondition(!stages.isEmpty, "a job has a stage")
+        precondition(!stages.isEmpty, "a job must have at least one stage")
         precondition(
             stages.enumerated().allSatisfy { $0.offset == $0.element.index.rawValue },
             "stages are numbered in order"
@@ -68,7 +68,7 @@ package struct Stage: Sendable {
         input: Input,
         output: Output
     ) {
-        precondition(parallelism >= 1 && !operators.isEmpty, "a stage does something somewhere")
+        precondition(parallelism >= 1 && !operators.isEmpty, "a stage must have at least one operator and one subtask")
         self.index = index
         self.operators = operators
         self.parallelism = parallelism

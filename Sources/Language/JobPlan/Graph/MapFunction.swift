@@ -20,7 +20,7 @@ package struct MapFunction: Sendable {
     package init(closure: Closure, takesKey: Bool, fields: [ProjectedField]?, whole: WholeMap) {
         precondition(
             closure.lambda.parameters.count == (takesKey ? 1 : 0) + (fields?.count ?? 1),
-            "the map's parameters are its inputs"
+            "the map must have one parameter for each input"
         )
         self.closure = closure
         self.takesKey = takesKey

@@ -56,7 +56,10 @@ package struct Exchange: Sendable {
     package let payload: ShufflePayload
 
     package init(partitionCount: Int, keyGroupCount: Int, payload: ShufflePayload) {
-        precondition(partitionCount >= 1 && keyGroupCount >= partitionCount, "every partition owns a key group")
+        precondition(
+            partitionCount >= 1 && keyGroupCount >= partitionCount,
+            "every partition must own at least one key group"
+        )
         self.partitionCount = partitionCount
         self.keyGroupCount = keyGroupCount
         self.payload = payload

@@ -78,7 +78,10 @@ package struct AggregateReduce: Sendable {
     package let whole: Closure
 
     package init(aggregates: [AggregateCall], closure: Closure, whole: Closure) {
-        precondition(closure.lambda.parameters.count == aggregates.count + 1, "one parameter for each aggregate")
+        precondition(
+            closure.lambda.parameters.count == aggregates.count + 1,
+            "the reduce must have one parameter for each aggregate"
+        )
         self.aggregates = aggregates
         self.closure = closure
         self.whole = whole

@@ -54,10 +54,10 @@ extension Inliner {
         guard let callee = self.resolve(function), callee.lambda.parameters.count == argumentCount else { return nil }
         let name = callee.name.isEmpty ? "lambda" : callee.name
         if self.open.contains(callee.lambda.range) || callee.closure.map({ self.isRecursive($0) }) ?? false {
-            return self.refuse("\(name) calls itself", at: range)
+            return self.refuse("\(name) is recursive", at: range)
         }
         guard self.canGrow(by: callee.lambda) else {
-            return self.refuse("\(name) is too large, or too deep inside of others, to be built in", at: range)
+            return self.refuse("\(name) is too large or too deeply nested to be inlined", at: range)
         }
         return callee
     }

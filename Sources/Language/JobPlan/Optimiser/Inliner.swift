@@ -85,7 +85,7 @@ struct Inliner {
         let lambda = closure.lambda
         let body = inliner.visit(lambda.body, isUsed: context.isValueUsed)
         guard !inliner.hasGlobalConflict else {
-            let reason = "\(role): two of its functions mean different things by one global name"
+            let reason = "\(role): a global name has different values in two of its functions"
             return Result(closure: closure, rewrites: [Rewrite(.inlining, isApplied: false, reason, at: lambda.range)])
         }
         let captures = zip(lambda.captured, closure.captured).filter { body.useCount(of: $0.0) > 0 }
@@ -124,12 +124,12 @@ struct Inliner {
     private func rewrites(role: String) -> [Rewrite] {
         var parts: [String] = []
         if !self.inlinedNames.isEmpty {
-            parts.append("functions built in: \(self.inlinedNames.joined(separator: ", "))")
+            parts.append("functions inlined: \(self.inlinedNames.joined(separator: ", "))")
         }
-        if self.constantCount > 0 { parts.append("constants built in: \(self.constantCount)") }
+        if self.constantCount > 0 { parts.append("constants inlined: \(self.constantCount)") }
         let refusals = self.refusals.map { Rewrite($0.name, isApplied: false, "\(role): \($0.reason)", at: $0.range) }
         if parts.isEmpty, !refusals.isEmpty { return refusals }
-        let text = parts.isEmpty ? "there is nothing to build in" : parts.joined(separator: "; ")
+        let text = parts.isEmpty ? "there is nothing to inline" : parts.joined(separator: "; ")
         return [Rewrite(.inlining, isApplied: !parts.isEmpty, "\(role): \(text)")] + refusals
     }
 

@@ -9,13 +9,17 @@ struct LineElision {
     init(_ map: WholeMap, format: RecordFormat, kernelsEnabled: Bool) {
         guard kernelsEnabled else {
             self.lines = .perLine
-            self.rewrite = Rewrite(.lineElision, isApplied: false, "kernels are off, and the machine takes records")
+            self.rewrite = Rewrite(
+                .lineElision,
+                isApplied: false,
+                "kernels are disabled, and the virtual machine needs whole records"
+            )
             return
         }
         switch Self.loop(of: map, format: format) {
         case .success(let split):
             self.lines = .elided(split)
-            self.rewrite = Rewrite(.lineElision, isApplied: true, "the map only walks over the pieces of its line")
+            self.rewrite = Rewrite(.lineElision, isApplied: true, "the map only iterates over the tokens of each line")
         case .failure(let obstacle):
             self.lines = .perLine
             self.rewrite = Rewrite(.lineElision, isApplied: false, obstacle.reason, at: obstacle.range)
@@ -24,21 +28,23 @@ struct LineElision {
 
     private static func loop(of map: WholeMap, format: RecordFormat) -> Result<ElidedSplit, RewriteObstacle> {
         guard format == .text else {
-            return .failure(RewriteObstacle("records of format \(format.name) aren't lines of text"))
+            return .failure(RewriteObstacle("records of format \(format.name) are not lines of text"))
         }
         let body = map.closure.lambda.body
         guard case .forEach(let element, let sequence, let loopBody, _) = body.kind,
             case .builtin(.split, let arguments) = sequence.kind,
             case .variable(map.record) = arguments[0].kind
         else {
-            return .failure(RewriteObstacle("the map isn't one loop over (split \(map.record.name) …)", at: body.range))
+            return .failure(
+                RewriteObstacle("the map is not one loop over (split \(map.record.name) …)", at: body.range)
+            )
         }
         guard case .constant(let separator) = arguments[1].kind else {
-            return .failure(RewriteObstacle("the separator isn't a constant", at: arguments[1].range))
+            return .failure(RewriteObstacle("the separator is not a constant", at: arguments[1].range))
         }
         let outer = [map.record] + (map.key.map { [$0] } ?? [])
         if let use = outer.compactMap({ loopBody.firstUse(of: $0) }).first {
-            return .failure(RewriteObstacle("the loop also reads what the line as a whole says", at: use))
+            return .failure(RewriteObstacle("the loop also reads the whole line or its key", at: use))
         }
         return .success(ElidedSplit(separator: separator, element: element))
     }

@@ -32,7 +32,7 @@ package struct PlanOptions: Hashable, Sendable {
         kernelsEnabled: Bool = true,
         parameters: [String: String]? = nil
     ) {
-        precondition(parallelism >= 1, "a job runs somewhere")
+        precondition(parallelism >= 1, "parallelism must be at least 1")
         self.parallelism = parallelism
         self.memoryBytes = memoryBytes
         self.tableBytes = tableBytes

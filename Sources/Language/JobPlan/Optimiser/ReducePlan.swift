@@ -45,7 +45,7 @@ struct ReducePlan {
         let obstacle = obstacle ?? aggregated.flatMap { Self.missingState(among: $0.aggregates) }
         guard let aggregated, obstacle == nil else {
             let reason = obstacle?.reason ?? "there is nothing to combine"
-            let text = "no combiner: values are shipped whole because \(reason)"
+            let text = "no combiner: all values are shuffled because \(reason)"
             return Placement(
                 combine: nil,
                 payload: .values,
@@ -53,7 +53,7 @@ struct ReducePlan {
             )
         }
         let text = "partial states of the aggregates are built before the shuffle"
-        let reason = combiner.map { "the combiner \($0.name) is the aggregate of reduce itself: " } ?? ""
+        let reason = combiner.map { "the combiner \($0.name) is the same as the aggregate in reduce: " } ?? ""
         return Placement(
             combine: .partialStates(aggregated.aggregates),
             payload: .partialStates(aggregated.aggregates),
@@ -65,7 +65,7 @@ struct ReducePlan {
     private static func missingState(among aggregates: [AggregateCall]) -> RewriteObstacle? {
         guard let call = aggregates.first(where: { !$0.hasPartialState }) else { return nil }
         let what = call.input == nil ? call.kind.rawValue : "\(call.kind.rawValue) of a part of each value"
-        return RewriteObstacle("no partial states are kept of \(what)", at: call.range)
+        return RewriteObstacle("partial aggregation is not supported for \(what)", at: call.range)
     }
 }
 
@@ -83,10 +83,10 @@ extension CombineFunction {
             switch self {
             case .builtin(.sum), .builtin(.min), .builtin(.max): "in the combine tables before the shuffle"
             case .builtin, .closure, .partialStates:
-                "over the values that the combine tables collect before the shuffle, key by key"
+                "on the values of each key that the combine tables collect before the shuffle"
             }
-        return "the combiner \(self.name) runs \(place), and again where a reduce table is spilled; "
-            + "reduce gets its results"
+        return "the combiner \(self.name) runs \(place), and again when a reduce table is spilled; reduce receives its "
+            + "results"
     }
 
     var name: String {

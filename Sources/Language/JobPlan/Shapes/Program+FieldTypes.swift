@@ -276,7 +276,7 @@ private struct FieldCheck {
         self.report(
             "unknown-field",
             "none of the first records of '\(self.resource)' has a field '\(name)'\(place)",
-            help: "\(nearest)Where few records have it, say what stands for it: (get … :\(name) nil)",
+            help: "\(nearest)If the field is optional, give it a default: (get … :\(name) nil)",
             at: range
         )
     }
@@ -296,7 +296,7 @@ private struct FieldCheck {
             let fault =
                 switch builtin {
                 case .equal, .notEqual: "which never equals a number"
-                case .less, .lessOrEqual, .greater, .greaterOrEqual: "which can't be compared with a number"
+                case .less, .lessOrEqual, .greater, .greaterOrEqual: "which cannot be compared with a number"
                 default: "and \(builtin.name) needs numbers"
                 }
             self.report(
@@ -315,7 +315,7 @@ private struct FieldCheck {
             let isNumber = Double(written) != nil
             self.report(
                 "number-as-text",
-                "\(Self.text(argument)) is a number, which never equals a text",
+                "\(Self.text(argument)) is a number, which never equals a string",
                 help: isNumber ? "write \(written) without quotes" : "compare it with a number",
                 at: argument.range
             )
@@ -326,8 +326,8 @@ private struct FieldCheck {
         guard shape == .texts || shape == .elements(.text), [.sum, .mean, .quantile].contains(builtin) else { return }
         self.report(
             "text-as-number",
-            "\(builtin.name) needs numbers, and these values are text",
-            help: "make numbers of them with parse-int or parse-float, where the record is read",
+            "\(builtin.name) needs numbers, but these values are text",
+            help: "convert them with parse-int or parse-float when the record is read",
             at: range
         )
     }
@@ -342,8 +342,9 @@ private struct FieldCheck {
     private mutating func reportName(_ name: String, at range: SourceRange) {
         self.report(
             "list-without-names",
-            "this is a list, which has no \(name)",
-            help: "read CSV that begins with names as (csv :header true), or ask by place, as in (get row 0)",
+            "this is a list, which has no field \(name)",
+            help: "read CSV that has a header line with (csv :header true), or access fields by index, as in (get row "
+                + "0)",
             at: range
         )
     }

@@ -50,8 +50,8 @@ struct ColumnPlacement {
         let texts = inputs.map { $0.map { printer.text($0.lambda) } ?? "the value" }
         let reason =
             texts.isEmpty
-            ? "no value is shipped: records are only counted"
-            : "instead of a value these are shipped: \(texts.joined(separator: ", "))"
+            ? "no values are shuffled, because records are only counted"
+            : "these columns are shuffled instead of the value: \(texts.joined(separator: ", "))"
         return Columns(
             map: map,
             columnCount: inputs.count,
@@ -65,7 +65,7 @@ struct ColumnPlacement {
             map: self.map,
             columnCount: 1,
             aggregates: self.aggregates(over: inputs),
-            rewrite: Rewrite(.columns, isApplied: false, "the values are shipped as they are emitted")
+            rewrite: Rewrite(.columns, isApplied: false, "the emitted values are shuffled unchanged")
         )
     }
 

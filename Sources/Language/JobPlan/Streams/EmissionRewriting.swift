@@ -36,7 +36,7 @@ struct EmissionRewriting {
     mutating func rewritten(in context: Inliner.Context) -> WholeMap? {
         let closure = self.map.closure
         if (closure.captured + Array(closure.globals.values)).contains(where: { $0.emits([]) }) {
-            self.obstacle = RewriteObstacle("the map emits through a function that isn't built into it")
+            self.obstacle = RewriteObstacle("the map emits through a function that is not inlined")
             return nil
         }
         let body = self.rewritten(closure.lambda.body, self.mapsAtStart)
@@ -61,7 +61,7 @@ struct EmissionRewriting {
         case .builtin(.emit, let arguments):
             return self.emission(key: arguments[0], value: arguments[1], at: expression.range, known)
         case .constant(let constant) where constant.emits([]):
-            self.refuse("the map hands on a function that emits as a value", at: expression.range)
+            self.refuse("the map passes a function that emits as a value", at: expression.range)
             return expression
         case .if(let condition, _, _), .match(let condition, _), .forEach(_, let condition, _, _):
             let inner = known.union(condition.fieldOwners)
@@ -190,7 +190,7 @@ struct EmissionRewriting {
             }
         if StaticTyping(types: self.types, collections: owners).type(of: body) == nil {
             let text = ExpressionPrinter().text(column.lambda)
-            self.refuse("\(text) could fail, and would then for records that no window sees", at: column.lambda.range)
+            self.refuse("\(text) could fail, even for records that never reach a window", at: column.lambda.range)
         }
         return body
     }

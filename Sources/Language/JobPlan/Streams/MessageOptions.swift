@@ -95,7 +95,7 @@ extension JobOptionReader {
             guard case .map(let entries)? = sink.option("headers"),
                 entries.contains(where: { $0.key.optionText == nil })
             else { continue }
-            self.reportMessageOption("the name of a header must be a text", help: "write {\"name\" value}", at: sink)
+            self.reportMessageOption("the name of a header must be a string", help: "write {\"name\" value}", at: sink)
         }
     }
 

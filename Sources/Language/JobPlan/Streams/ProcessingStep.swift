@@ -94,23 +94,29 @@ extension JobOptionReader {
             }
         } else if let value = self.values["sides"], value != .nil {
             guard case .map(let entries) = value else {
-                self.reportSides("needs a map of names and sinks, got \(value.typeName)", option: "sides")
+                self.reportSides("needs a map from side output names to sinks, got \(value.typeName)", option: "sides")
                 return []
             }
             for entry in entries {
                 guard let name = entry.key.optionText else {
-                    self.reportSides("needs names, got \(entry.key.typeName)", option: "sides")
+                    self.reportSides("needs a name for each side output, got \(entry.key.typeName)", option: "sides")
                     continue
                 }
                 found.append((name, entry.value, "sides"))
             }
         }
         if found.count > SideOutput.countLimit {
-            self.reportSides("has \(found.count) side outputs, \(SideOutput.countLimit) are allowed", option: "sides")
+            self.reportSides(
+                "has \(found.count) side outputs, but at most \(SideOutput.countLimit) are allowed",
+                option: "sides"
+            )
         }
         return found.compactMap { name, value, option in
             guard SideOutput.isName(name) else {
-                self.reportSides("can't call an output \"\(name)\": use letters, digits, - and _", option: option)
+                self.reportSides(
+                    "has an invalid side output name \"\(name)\"; use letters, digits, - and _",
+                    option: option
+                )
                 return nil
             }
             let value = self.actorSink(value, option: option).map { Constant.connector($0) } ?? value

@@ -78,7 +78,7 @@ package struct StreamDefinition: Sendable {
         self.output = endpoints.output
         self.map = map.closure
         self.columnCount = map.columnCount
-        precondition(window != nil || !stages.isEmpty, "records that go to no window go through a stage")
+        precondition(window != nil || !stages.isEmpty, "a stream without a window must have at least one stage")
         self.combiner = combiner
         self.stages = stages
         self.reduce = reduce

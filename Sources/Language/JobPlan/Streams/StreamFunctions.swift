@@ -88,7 +88,7 @@ extension JobOptionReader {
         for (name, option) in zip(names, keyOptions) where !seen.insert(name).inserted {
             self.report(
                 "duplicate-name",
-                "an output record would have two fields \(name)",
+                "an output record would have two fields named \(name)",
                 help: "choose another name",
                 option: option
             )
@@ -123,11 +123,14 @@ extension JobOptionReader {
             if let closure = Closure(calling: builtin, parameterCounts: 1...1, range: place) {
                 return RecordFunction(.closure(closure), range: place)
             }
-            self.reportShape(option, "\(label) can't be \(builtin.name), which takes another number of arguments")
+            self.reportShape(option, "\(label) cannot be \(builtin.name), which takes a different number of arguments")
         case .function(let closure):
             let count = closure.lambda.parameters.count
             if count == 1 { return RecordFunction(.closure(closure), range: place) }
-            self.reportShape(option, "the function of \(label) takes one parameter, the record, not \(count)")
+            self.reportShape(
+                option,
+                "the function for \(label) must take one parameter, the record, but takes \(count)"
+            )
         default:
             self.report(
                 "option-type",
@@ -158,13 +161,15 @@ extension WindowAggregate.Function {
         case .last: self = .last
         case .collect: self = .collect
         case .top:
-            guard case .integer(let count) = parameter else { preconditionFailure("the parameter was checked") }
+            guard case .integer(let count) = parameter else {
+                preconditionFailure("the parameter must have been validated")
+            }
             self = .top(Int(count))
         case .quantile:
             switch parameter {
             case .float(let fraction): self = .quantile(fraction)
             case .integer(let fraction): self = .quantile(Double(fraction))
-            default: preconditionFailure("the parameter was checked")
+            default: preconditionFailure("the parameter must have been validated")
             }
         }
     }

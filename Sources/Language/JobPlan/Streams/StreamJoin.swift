@@ -17,7 +17,7 @@ package struct StreamJoin: Sendable {
     package let range: SourceRange
 
     package init(from: Int64, to: Int64, function: Closure, range: SourceRange) {
-        precondition(from <= to, "an interval has a beginning and an end")
+        precondition(from <= to, "the interval must not end before it starts")
         self.from = from
         self.to = to
         self.function = function
@@ -57,7 +57,7 @@ extension JobOptionReader {
         for side in [join.left, join.right] where !names.contains(where: { JoinSides.includes($0, in: side) }) {
             let known = Set(names.filter { !$0.isEmpty }).sorted().map { ":\($0)" }.joined(separator: " ")
             let found = known.isEmpty ? "its sources have no names" : "its sources are \(known)"
-            self.report("the source of job \(self.form.name) has no source :\(side), and \(found)", in: stage)
+            self.report("job \(self.form.name) has no source named :\(side); \(found)", in: stage)
             return nil
         }
         let isSide: (String) -> Bool = { name in
@@ -65,7 +65,7 @@ extension JobOptionReader {
         }
         if let other = names.first(where: { !isSide($0) }) {
             let name = other.isEmpty ? "a source without a name" : "the source :\(other)"
-            self.report("\(name) is on no side of the join, which would leave its records out", in: stage)
+            self.report("\(name) belongs to neither side of the join, so its records would be dropped", in: stage)
             return nil
         }
         return JoinSides(

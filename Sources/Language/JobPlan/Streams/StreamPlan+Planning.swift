@@ -38,7 +38,7 @@ extension StreamPlan {
 
     private static func slideRewrite(_ definition: StreamDefinition) -> Rewrite? {
         guard definition.settings.hasStandardSlide, case .sliding(_, let slide) = definition.window else { return nil }
-        let text = "no slide is given: a window begins every \(TimeSpan.text(of: slide)), a tenth of the size"
+        let text = "no slide is specified, so a window starts every \(TimeSpan.text(of: slide)), a tenth of the size"
         return Rewrite(.slide, isApplied: true, text)
     }
 }

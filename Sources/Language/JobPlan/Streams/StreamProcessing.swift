@@ -22,7 +22,9 @@ struct RecordFunction {
     /// Returns the function as a closure.
     func closure(named name: String) -> Closure {
         guard case .field(let field) = self.kind else {
-            guard case .closure(let closure) = self.kind else { preconditionFailure("there are two kinds") }
+            guard case .closure(let closure) = self.kind else {
+                preconditionFailure("a record function must be a field or a closure")
+            }
             return closure
         }
         let record = Variable(id: 0, name: name)
@@ -216,7 +218,7 @@ extension StreamProcessing.Stage {
         case .deduplicate: return "deduplicate by \(key)"
         case .process: return "process by \(key)"
         case .join(let join):
-            guard let sides = self.sides else { preconditionFailure("a join has sides") }
+            guard let sides = self.sides else { preconditionFailure("a join must have sides") }
             let (from, to) = (TimeSpan.text(of: join.from), TimeSpan.text(of: join.to))
             return ":\(sides.left) by \(key) with :\(sides.right) by \(sides.rightGroup.text), "
                 + "\(from) to \(to) later"

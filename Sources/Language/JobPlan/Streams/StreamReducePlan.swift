@@ -19,7 +19,11 @@ struct StreamReducePlan {
             self.columnCount = definition.columnCount
             self.reduce = inlining.reduce
             self.rewrites = [
-                Rewrite(.aggregates, isApplied: true, "aggregates are kept of a group, not its records")
+                Rewrite(
+                    .aggregates,
+                    isApplied: true,
+                    "the window stores the aggregates of each group instead of its records"
+                )
             ]
         case .general(let closure):
             let placed = Self.placed(closure, definition, inlining, map: map)
@@ -47,7 +51,11 @@ struct StreamReducePlan {
         map: WholeMap
     ) -> Placed {
         if let counting = Self.counting(reduce) {
-            let rewrite = Rewrite(.aggregates, isApplied: true, "reduce never reads its values: they are only counted")
+            let rewrite = Rewrite(
+                .aggregates,
+                isApplied: true,
+                "reduce never reads its values, so they are only counted"
+            )
             return Placed(map: map, columnCount: definition.columnCount, reduce: counting, rewrites: [rewrite])
         }
         switch AggregateRecognition.recognised(reduce) {
@@ -62,7 +70,7 @@ struct StreamReducePlan {
                 context: inlining.mapContext
             )
             guard let columns = placement.placed() else {
-                let reason = placement.obstacle?.reason ?? "the values aren't known where they are emitted"
+                let reason = placement.obstacle?.reason ?? "the emitted values cannot be determined statically"
                 let rewrite = Rewrite(.aggregates, isApplied: false, reason, at: placement.obstacle?.range)
                 return Placed(map: map, columnCount: definition.columnCount, reduce: nil, rewrites: [rewrite])
             }
@@ -88,8 +96,8 @@ struct StreamReducePlan {
     private static func combinerRewrite(_ hasAggregates: Bool) -> Rewrite {
         let reason =
             hasAggregates
-            ? "the combiner isn't needed: the aggregates of reduce are kept as records come"
-            : "the combiner isn't used: a window keeps its values as they are"
+            ? "the combiner is not needed, because the aggregates of reduce are updated incrementally"
+            : "the combiner is not used, because the window stores the raw values"
         return Rewrite(.combiner, isApplied: false, reason)
     }
 }

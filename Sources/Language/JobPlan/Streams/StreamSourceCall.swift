@@ -48,13 +48,16 @@ extension JobOptionReader {
         self.checkUnion(input)
         let parts = StreamSourceCall.parts(of: input)
         if parts.count > StreamSourceCall.countLimit {
-            self.reportUnion("a stream reads \(parts.count) sources, \(StreamSourceCall.countLimit) are allowed", input)
+            self.reportUnion(
+                "the stream reads \(parts.count) sources, but at most \(StreamSourceCall.countLimit) are allowed",
+                input
+            )
         }
         let formats = parts.map { self.sourceFormat(of: $0.call, fallback: fallback) }
         guard let first = formats.first else { return .json }
         if let other = formats.first(where: { $0 != first }) {
             let names = "one has \(first.name), another \(other.name)"
-            self.reportUnion("the sources of a union have records of one format, and here \(names)", input)
+            self.reportUnion("all sources of a union must have the same format, but \(names)", input)
         }
         return first
     }
@@ -63,7 +66,7 @@ extension JobOptionReader {
     private mutating func checkUnion(_ union: ConnectorCall) {
         for value in union.arguments + union.options.map(\.value) {
             guard let call = value.call else {
-                self.reportUnion("a part of union must be a source, and is \(value.typeName)", union)
+                self.reportUnion("each part of a union must be a source, got \(value.typeName)", union)
                 continue
             }
             if call.name == StreamSourceCall.union { self.checkUnion(call) }

@@ -85,7 +85,7 @@ extension JobOptionReader {
             guard let name = value.optionText, !name.isEmpty, name != "window" else {
                 self.report(
                     "option-value",
-                    "a stage's :name needs a text, and can't be window",
+                    "a stage's :name must be a non-empty string other than \"window\"",
                     help: "write :name \"last-seen\"",
                     option: option
                 )
@@ -93,7 +93,7 @@ extension JobOptionReader {
             }
             let isTaken = others.contains { self.values[ProcessorForm.stageOption($0.offset, "name")] == value }
             if isTaken {
-                let message = "two stages are called \(name)"
+                let message = "two stages are named \(name)"
                 self.report("duplicate-name", message, help: "choose another name", option: option)
             }
             return name

@@ -40,11 +40,14 @@ extension JobOptionReader {
             StreamSetting(rawValue: source.name) == nil,
             ![StreamSourceCall.union, TableDefinition.constructor].contains(source.name)
         else {
-            self.reportTable("a table is made of one source, and of no union", at: call)
+            self.reportTable("a table needs exactly one source, which cannot be a union", at: call)
             return nil
         }
         guard !source.isStoreSource else {
-            self.reportTable("a table can't be made of a queue or of changes; lookup reads a map itself", at: call)
+            self.reportTable(
+                "the source of a table cannot be a queue or changes; lookup can read a map directly",
+                at: call
+            )
             return nil
         }
         guard let key = call.option("key")?.optionText else {
@@ -56,7 +59,7 @@ extension JobOptionReader {
         case .json: break
         case .csv(let dialect) where dialect.hasHeader: break
         case .text, .csv, .bytes, .stored:
-            let message = "the records of a table have fields, and those of format \(format.name) don't"
+            let message = "a table needs records with named fields, which the format \(format.name) does not have"
             self.reportTable(message, at: call)
             return nil
         }

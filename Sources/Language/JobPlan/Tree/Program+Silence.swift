@@ -17,7 +17,7 @@ extension Program {
                     .warning,
                     "never-emits",
                     "this :\(option.name) never emits, so \(consequence)",
-                    help: "call (emit key value) for each result: what the function returns counts for nothing",
+                    help: "call (emit key value) for each result; the return value of the function is ignored",
                     at: option.value.range
                 )
             }
@@ -25,7 +25,7 @@ extension Program {
     }
 
     private static let consequences = [
-        "map": "no record comes out of it", "reduce": "the job writes nothing",
+        "map": "it produces no records", "reduce": "the job writes nothing",
     ]
 }
 

@@ -49,8 +49,9 @@ extension Program {
         return Diagnostic(
             severity,
             "no-submission",
-            "the program defines \(jobs.count) jobs and submits none, so that none runs",
-            help: "add (submit-job \(first.name)) for each that is to run: only a job that is alone runs by itself",
+            "the program defines \(jobs.count) jobs but submits none, so none of them runs",
+            help: "add (submit-job \(first.name)) for each job that should run; a job runs automatically only if it is "
+                + "the only one",
             at: first.range
         )
     }

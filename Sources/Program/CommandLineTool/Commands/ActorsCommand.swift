@@ -7,7 +7,7 @@ import Engine
 struct ActorsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "actors",
-        abstract: "List the types of actors of a cluster, with the numbers of their actors and messages."
+        abstract: "List the actor types of a cluster, with their numbers of actors and messages."
     )
 
     @OptionGroup var watching: WatchOptions
@@ -27,7 +27,7 @@ struct ActorsCommand: ToolCommand {
         var table: String {
             guard !self.types.isEmpty else { return "no program has actors\n" }
             let rows = self.types.map { [$0.program, $0.type, "\($0.actors)", "\($0.letters)", "\($0.deadLetters)"] }
-            return TextTable.text([["PROGRAM", "TYPE", "ACTORS", "WAITING", "NOT TAKEN"]] + rows)
+            return TextTable.text([["PROGRAM", "TYPE", "ACTORS", "WAITING", "DEAD LETTERS"]] + rows)
         }
     }
 
@@ -45,9 +45,9 @@ struct ActorsCommand: ToolCommand {
 struct ActorCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "actor",
-        abstract: "Show the state of an actor, its oldest message, and the newest that it didn't take.",
+        abstract: "Show an actor's state, its oldest queued message and its newest dead letters.",
         discussion: """
-            Without a key, those of a type are listed that have keys.
+            If the actor type has keys and no key is given, its actors are listed.
 
               weir actor counter
               weir actor cart ann --program shop.fl
@@ -55,16 +55,16 @@ struct ActorCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "What the program calls the type.")
+    @Argument(help: "The name of the actor type.")
     var type: String
 
-    @Argument(help: "The key of one of many.")
+    @Argument(help: "The key of the actor, if the type has keys.")
     var key: String?
 
-    @Option(help: ArgumentHelp("The name of the program; needed where several have actors.", valueName: "name"))
+    @Option(help: ArgumentHelp("The name of the program. Required if several programs have actors.", valueName: "name"))
     var program: String?
 
-    @Flag(help: "First send the messages again that it didn't take; without a key, those of all of the type.")
+    @Flag(help: "Redeliver the actor's dead letters first. Without a key, this applies to all actors of the type.")
     var sendAgain = false
 
     @OptionGroup var watching: WatchOptions
@@ -74,7 +74,7 @@ struct ActorCommand: ToolCommand {
         if self.sendAgain {
             do throws(ServerProblem) {
                 let count = try self.sendLettersAgain()
-                console.note("sent \(count == 1 ? "1 message" : "\(count) messages") again")
+                console.note("redelivered \(count == 1 ? "1 message" : "\(count) messages")")
             } catch {
                 console.note("error: \(error.message)")
                 return error.status

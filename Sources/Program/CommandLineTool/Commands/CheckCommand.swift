@@ -9,14 +9,14 @@ import WireFormat
 struct CheckCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Say what is wrong with a program, without running it.",
+        abstract: "Check a program for errors without running it.",
         discussion: """
-            Prints every error and warning with its place, the line and advice. Exits with 0 if \
-            there is no error, 2 otherwise.
+            Prints every error and warning with its location, the source line and a hint. Exits with 0 if \
+            there are no errors, and with 2 otherwise.
 
-            With --combiner it also calls the combiners that are lambdas with made-up values, and \
-            shows values for which one of them can't stand in for what it combined. Numbers are \
-            compared to nine digits, so that rounding isn't held against it.
+            With --combiner, it also tests lambda combiners with random values, and shows any values for \
+            which combining changes the result. Numbers are compared to nine digits, so that rounding \
+            errors are ignored.
 
               weir check jobs/word-count/job.fl
               weir check jobs/*/job.fl --json
@@ -24,15 +24,15 @@ struct CheckCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "The programs; '-' reads one from standard input.")
+    @Argument(help: "The programs to check. '-' reads one from standard input.")
     var jobs: [String]
 
-    @Flag(help: "Also try the combiners of the jobs.")
+    @Flag(help: "Also test the combiners of the jobs.")
     var combiner = false
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Repeat the made-up values of another run.", valueName: "n")
+        help: ArgumentHelp("The random seed, to reproduce the values of an earlier run.", valueName: "n")
     )
     var seed: UInt64?
 
@@ -40,22 +40,25 @@ struct CheckCommand: ToolCommand {
         name: .customShort("D", allowingJoined: true),
         parsing: .unconditionalSingleValue,
         help: ArgumentHelp(
-            "A parameter of the program, where its jobs are evaluated for --combiner.",
+            "Set a program parameter, which is used when jobs are evaluated for --combiner.",
             valueName: "name=value"
         ),
         transform: ParameterDefinition.parse
     )
     var parameters: [ParameterDefinition] = []
 
-    @Flag(help: "Print one JSON array of all diagnostics; with --combiner an object of both.")
+    @Flag(
+        help: "Print all diagnostics as a JSON array. With --combiner, print an object with the diagnostics and the "
+            + "combiner results."
+    )
     var json = false
 
-    @Flag(help: "Don't say 'ok' of programs without errors.")
+    @Flag(help: "Do not print 'ok' for programs without errors.")
     var quiet = false
 
     func validate() throws {
         guard self.seed == nil || self.combiner else {
-            throw ValidationError("--seed has no effect without --combiner; give both")
+            throw ValidationError("--seed has no effect without --combiner; add --combiner")
         }
         try ParameterDefinition.checkUnique(self.parameters)
     }

@@ -9,7 +9,7 @@ import WireFormat
 struct CheckpointCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "checkpoint",
-        abstract: "Look at the checkpoints that a stream left in its state directory.",
+        abstract: "Examine the checkpoints in a stream's state directory.",
         subcommands: [InspectCheckpointCommand.self, ListCheckpointsCommand.self]
     )
 }
@@ -21,10 +21,10 @@ struct ListCheckpointsCommand: ToolCommand {
         abstract: "List the checkpoints of a stream, oldest first."
     )
 
-    @Argument(help: "The state directory of the stream: what --state named, and the stream's name below it.")
+    @Argument(help: "The stream's state directory: the --state directory followed by the stream's name.")
     var directory: String
 
-    @Flag(help: "Print an object a line.")
+    @Flag(help: "Print one JSON object per line.")
     var json = false
 
     func perform(_ console: Console) -> CommandStatus {
@@ -56,22 +56,22 @@ struct ListCheckpointsCommand: ToolCommand {
 struct InspectCheckpointCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "inspect",
-        abstract: "Show what is in a checkpoint: operators, keys, bytes, positions in the source.",
+        abstract: "Show the contents of a checkpoint: operators, keys, sizes and source positions.",
         discussion: """
-            Reads every blob of it, so that a damaged one is found.
+            Reads every blob of the checkpoint, to detect corruption.
 
               weir checkpoint inspect state/clickstream
               weir checkpoint inspect state/clickstream 12
             """
     )
 
-    @Argument(help: "The state directory of the stream: what --state named, and the stream's name below it.")
+    @Argument(help: "The stream's state directory: the --state directory followed by the stream's name.")
     var directory: String
 
-    @Argument(help: "The number of the checkpoint; the newest if none is given.")
+    @Argument(help: "The number of the checkpoint. The default is the latest.")
     var number: Int64?
 
-    @Flag(help: "Print one object.")
+    @Flag(help: "Print one JSON object.")
     var json = false
 
     func perform(_ console: Console) -> CommandStatus {
@@ -80,9 +80,10 @@ struct InspectCheckpointCommand: ToolCommand {
             let numbers = try store.list().numbers
             guard let number = self.number ?? numbers.last, numbers.contains(number) else {
                 let list = numbers.map(String.init).joined(separator: ", ")
-                let found = numbers.isEmpty ? "there is none" : "there are \(list)"
+                let found =
+                    numbers.isEmpty ? "the directory has no checkpoints" : "the available checkpoints are \(list)"
                 let wanted = self.number.map { "checkpoint \($0)" } ?? "a checkpoint"
-                console.note("error: can't find \(wanted) in '\(self.directory)': \(found)")
+                console.note("error: cannot find \(wanted) in '\(self.directory)': \(found)")
                 return .failed
             }
             let manifest = try store.manifest(number)

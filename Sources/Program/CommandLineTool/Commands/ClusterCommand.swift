@@ -7,7 +7,7 @@ import Platform
 struct ClusterCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Make a cluster, and let other machines join it.",
+        abstract: "Create a cluster, and let other machines join it.",
         subcommands: [InitializeClusterCommand.self, MakeJoinTokenCommand.self]
     )
 }
@@ -16,11 +16,12 @@ struct ClusterCommand: ParsableCommand {
 struct InitializeClusterCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "init",
-        abstract: "Make a cluster of one node, and print a token with which another machine joins.",
+        abstract: "Create a single-node cluster, and print a join token for another machine.",
         discussion: """
-            Makes the keys and certificates by which the nodes of a cluster know each other. They lie in the directory \
-            'credentials' of the node's data, for nobody else to read. Whoever has the file \
-            'authority-key.der' there can let machines in: keep a copy of it in a safe place.
+            Creates the keys and certificates with which the nodes of a cluster authenticate each other. \
+            They are stored in 'credentials' in the node's data directory, readable only by their owner. \
+            Anyone who has the file 'authority-key.der' there can add machines to the cluster. Keep a copy \
+            of it in a safe place.
 
               weir cluster init --data /var/lib/weir
               weir node --data /var/lib/weir
@@ -29,7 +30,7 @@ struct InitializeClusterCommand: ToolCommand {
 
     @OptionGroup var data: NodeDirectory
 
-    @Option(help: ArgumentHelp("What the node is called. (default: the machine's name)", valueName: "name"))
+    @Option(help: ArgumentHelp("The name of the node. (default: the machine's name)", valueName: "name"))
     var name: String?
 
     @OptionGroup var tokens: JoinTokenOptions
@@ -38,8 +39,8 @@ struct InitializeClusterCommand: ToolCommand {
         let text = self.name ?? ProcessEnvironment.machineName
         guard let name = NodeName(text) else {
             console.note(
-                "error: can't call the node '\(text)': a name is 1 to \(NodeName.byteLimit) letters, digits, dots, hyphens and "
-                    + "underscores; choose one with --name"
+                "error: invalid node name '\(text)': a name must consist of 1 to \(NodeName.byteLimit) letters, "
+                    + "digits, dots, hyphens and underscores; choose one with --name"
             )
             return .refused
         }
@@ -62,10 +63,10 @@ struct InitializeClusterCommand: ToolCommand {
 struct MakeJoinTokenCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "token",
-        abstract: "Print a token with which one more machine joins the cluster.",
+        abstract: "Print a token that lets one more machine join the cluster.",
         discussion: """
-            Works on the node that made the cluster, also while it runs. Each token lets one machine in: whoever \
-            reads it can be that machine, so pass it on as you would a password.
+            Run this on the node that created the cluster. The node may be running. Each token admits one \
+            machine. Anyone who has the token can use it to join, so treat it like a password.
 
               weir cluster token --data /var/lib/weir --expires 1h
             """
@@ -80,15 +81,15 @@ struct MakeJoinTokenCommand: ToolCommand {
             let time = SystemWallClock().millisecondsSince1970
             guard let credentials = try store.load(at: time) else {
                 console.note(
-                    "error: can't make a join token: '\(self.data.path)' holds no node of a cluster; name its directory with --data, "
-                        + "or make a cluster with 'weir cluster init'"
+                    "error: cannot create a join token: '\(self.data.path)' is not the data directory of a cluster "
+                        + "node; specify the directory with --data, or create a cluster with 'weir cluster init'"
                 )
                 return .failed
             }
             guard try store.loadAuthority() != nil else {
                 console.note(
-                    "error: can't make a join token: this node doesn't have the key of the cluster's authority; run the command on "
-                        + "the node that made the cluster"
+                    "error: cannot create a join token: this node does not have the key of the cluster's certificate "
+                        + "authority; run the command on the node that created the cluster"
                 )
                 return .failed
             }

@@ -4,16 +4,16 @@ import ArgumentParser
 struct CompletionCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "completion",
-        abstract: "Print what a shell needs to complete weir's commands, options and job ids.",
+        abstract: "Print a shell completion script for weir's commands, options and job ids.",
         discussion: """
-            For the shell that runs, and for all to come:
+            Load it into the current shell, or install it permanently:
 
               source <(weir completion bash)
               weir completion bash > /usr/local/share/bash-completion/completions/weir
               weir completion zsh > /usr/local/share/zsh/site-functions/_weir
               weir completion fish > /usr/local/share/fish/vendor_completions.d/weir.fish
 
-            Ids are those of the cluster that WEIR_SERVER names.
+            Job ids are fetched from the cluster that WEIR_SERVER specifies.
             """
     )
 
@@ -22,7 +22,7 @@ struct CompletionCommand: ToolCommand {
 
     func validate() throws {
         guard CompletionShell(rawValue: self.shell) != nil else {
-            throw ValidationError("there is no completion for '\(self.shell)': name bash, zsh or fish")
+            throw ValidationError("completion is not available for '\(self.shell)'; use bash, zsh or fish")
         }
     }
 

@@ -7,18 +7,19 @@ struct ConfigCommand: ToolCommand {
         commandName: "config",
         abstract: "Show the settings of a node, and where they come from.",
         discussion: """
-            Each comes from the command line of weir node, or else from a variable such as WEIR_NODE_LISTEN, or from \
-            the YAML file that --config or WEIR_NODE_CONFIG names, or is the default.
+            In order of precedence, a setting comes from the command line of weir node, an environment \
+            variable such as WEIR_NODE_LISTEN, the YAML file given by --config or WEIR_NODE_CONFIG, or the \
+            default.
 
-              weir config > node.yaml             what is set here, as such a file
-              weir config --explain               all settings with their origins
+              weir config > node.yaml             save the non-default settings as YAML
+              weir config --explain               show all settings with their origins
             """
     )
 
     @Option(help: ArgumentHelp("The YAML file to read.", valueName: "file"))
     var config: String?
 
-    @Flag(help: "Show all settings, with where each comes from.")
+    @Flag(help: "Show all settings and their origins.")
     var explain = false
 
     func perform(_ console: Console) -> CommandStatus {
@@ -28,7 +29,7 @@ struct ConfigCommand: ToolCommand {
             let node = try NodeSettings(arguments, variables: variables)
             for note in NodeSettings.notes(on: variables) { console.note(note) }
             if let problem = Self.problem(of: node.completed(arguments)) {
-                console.note("error: a node can't have these settings: \(problem)")
+                console.note("error: invalid node settings: \(problem)")
                 return .refused
             }
             let settings = node.settings.filter { $0.option.name != NodeSettings.fileOption }

@@ -12,12 +12,12 @@ import Synchronization
 struct ExportDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Print a map or a queue as lines of JSON, as it is at one moment.",
+        abstract: "Print a consistent snapshot of a map or a queue as JSON lines.",
         discussion: """
-            An entry of a map is {"key": "ann", "value": {"age": 30}}, an item of a queue {"value": 5}. \
-            "milliseconds" is how long it stays, or until when it waits. JSON has fewer kinds of values: \
-            keywords and symbols become strings, as do keys inside values, sets lists, and NaN null. \
-            'weir data save' keeps everything as it is.
+            A map entry is printed as {"key": "ann", "value": {"age": 30}}, and a queue item as {"value": 5}. \
+            The member "milliseconds" is the time to live or the delay. JSON has fewer types than FluentAI: \
+            keywords, symbols and keys inside values become strings, sets become lists, and NaN becomes null. \
+            Use 'weir data save' for a lossless copy.
 
               weir data export map:users > users.jsonl
             """
@@ -55,11 +55,13 @@ struct ExportDataCommand: ToolCommand {
         }
         let (reason, end, count) = lines.withLock { ($0.problem, $0.end, $0.count) }
         guard reason == nil, let end else {
-            console.note("error: can't export '\(self.space)': \(reason ?? "the node stopped in between; try again")")
+            console.note(
+                "error: cannot export '\(self.space)': \(reason ?? "the node stopped during the transfer; try again")"
+            )
             return .failed
         }
         if count == 0, end == 0 {
-            console.note("note: there is nothing in \(self.space); 'weir data' lists what there is")
+            console.note("note: \(self.space) is empty or does not exist; 'weir data' lists the existing spaces")
         }
         return .done
     }
@@ -69,16 +71,16 @@ struct ExportDataCommand: ToolCommand {
 struct SaveDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "save",
-        abstract: "Save everything that programs keep, as it is at one moment, while the cluster works on.",
+        abstract: "Save a consistent snapshot of all program data while the cluster keeps running.",
         discussion: """
-            The file has maps, queues, locks, and actors with their states and messages. It is there when it is \
-            complete, and only you may read it.
+            The file contains maps, queues, locks, and actors with their states and messages. It appears only \
+            when it is complete, and is readable only by you.
 
               weir data save backup-1.jsonl
             """
     )
 
-    @Argument(help: "Where it is written.", transform: OptionValue.path)
+    @Argument(help: "The file to write.", transform: OptionValue.path)
     var file: String
 
     @OptionGroup var address: ServerAddress
@@ -92,7 +94,7 @@ struct SaveDataCommand: ToolCommand {
                 return problem.status
             }
             guard let count = try file.finish() else {
-                console.note("error: can't save the data: the node stopped in between; try again")
+                console.note("error: cannot save the data: the node stopped during the transfer; try again")
                 return .failed
             }
             console.note("saved \(count) rows and items")
@@ -112,7 +114,8 @@ enum DataSpace {
     static func checkIsPlain(_ space: String) throws {
         guard KeySpace.map.contains(space) || KeySpace.queue.contains(space) else {
             throw ValidationError(
-                "only maps and queues have lines, such as map:users; 'weir data save' saves everything"
+                "only maps and queues, such as map:users, can be exported or imported; 'weir data save' saves "
+                    + "everything"
             )
         }
     }

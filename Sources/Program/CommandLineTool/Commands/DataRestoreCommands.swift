@@ -10,9 +10,9 @@ import Platform
 struct ImportDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "import",
-        abstract: "Add lines of JSON to a map or a queue, as weir data export prints them.",
+        abstract: "Add JSON lines to a map or a queue, in the format of weir data export.",
         discussion: """
-            Entries whose keys are there already are replaced.
+            Existing entries with the same keys are replaced.
 
               weir data import map:users users.jsonl
             """
@@ -21,7 +21,7 @@ struct ImportDataCommand: ToolCommand {
     @Argument(help: "A map or a queue, such as map:users.")
     var space: String
 
-    @Argument(help: "The lines; '-' reads them from standard input.")
+    @Argument(help: "The file to import. '-' reads standard input.")
     var file: String
 
     @OptionGroup var address: ServerAddress
@@ -40,7 +40,7 @@ struct ImportDataCommand: ToolCommand {
             }
             try sender.flush()
         } catch let error as PlainEntryError {
-            console.note("error: can't import line \(number) of '\(self.file)': \(error); \(sender.progress)")
+            console.note("error: cannot import line \(number) of '\(self.file)': \(error); \(sender.progress)")
             return .refused
         } catch {
             return sender.report(error, console)
@@ -54,19 +54,19 @@ struct ImportDataCommand: ToolCommand {
 struct RestoreDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore",
-        abstract: "Bring back what weir data save has saved, in this cluster or another one.",
+        abstract: "Restore a backup from weir data save, into this cluster or another one.",
         discussion: """
-            Start the programs afterwards: their actors go on with the states and messages that they had. If it is \
-            interrupted, restore again with --replace.
+            Start the programs afterwards. Their actors resume with the saved states and messages. If the \
+            restore is interrupted, run it again with --replace.
 
               weir data restore backup-1.jsonl
             """
     )
 
-    @Argument(help: "What was saved.", transform: OptionValue.path)
+    @Argument(help: "The backup file.", transform: OptionValue.path)
     var file: String
 
-    @Flag(help: "First remove the spaces that the file has.")
+    @Flag(help: "First remove the spaces that the file contains from the cluster.")
     var replace = false
 
     @OptionGroup var address: ServerAddress
@@ -77,7 +77,7 @@ struct RestoreDataCommand: ToolCommand {
         var sender = SnapshotSender(self.address)
         do {
             guard let spaces = try self.spaces() else {
-                console.note("error: can't restore '\(self.file)': it isn't a complete file of weir data save")
+                console.note("error: cannot restore '\(self.file)': it is not a complete backup from weir data save")
                 return .refused
             }
             let server = ServerOptions(self.address)
@@ -85,7 +85,8 @@ struct RestoreDataCommand: ToolCommand {
             for space in spaces where known.contains(space) {
                 guard self.replace else {
                     console.note(
-                        "error: can't restore '\(self.file)': the cluster has \(space) already; --replace removes what the file has"
+                        "error: cannot restore '\(self.file)': \(space) already exists in the cluster; use --replace "
+                            + "to replace the spaces that the file contains"
                     )
                     return .refused
                 }
@@ -138,7 +139,7 @@ struct SnapshotSender {
 
     init(_ address: ServerAddress) { self.options = ServerOptions(address) }
 
-    var progress: String { self.count == 0 ? "nothing was done" : "\(self.count) lines before are there" }
+    var progress: String { self.count == 0 ? "no lines were written" : "\(self.count) lines were already written" }
 
     mutating func add(_ line: [UInt8]) throws(ServerProblem) {
         if self.part.count + line.count > Self.partBytes || self.partCount == Self.partLines { try self.flush() }

@@ -13,19 +13,19 @@ struct EvalCommand: ToolCommand {
         commandName: "eval",
         abstract: "Evaluate a program's forms against a cluster.",
         discussion: """
-            The forms are evaluated here, one after the other, and values that aren't nil are \
-            printed. Jobs that they submit, and actors that they define, run on the cluster.
+            The forms are evaluated locally, in order, and values other than nil are printed. Jobs that they \
+            submit and actors that they define run on the cluster.
 
               weir eval -e '(cluster:nodes)'
               weir eval settings.fl --server 10.0.0.5:8401
               echo '(cluster:leader)' | weir eval
 
-            A program that wants to hear of nodes that come and go, with cluster:on-node-join, runs \
+            A program that subscribes to membership changes, for example with cluster:on-node-join, runs \
             until it is stopped.
             """
     )
 
-    @Argument(help: "The program; without it and -e, standard input.")
+    @Argument(help: "The program. Without a file or -e, standard input is read.")
     var file: String?
 
     @Option(name: [.customShort("e"), .long], help: ArgumentHelp("Forms to evaluate.", valueName: "forms"))
@@ -34,15 +34,15 @@ struct EvalCommand: ToolCommand {
     @Option(
         name: .customShort("D", allowingJoined: true),
         parsing: .unconditionalSingleValue,
-        help: ArgumentHelp("A parameter. Repeatable, once for each name.", valueName: "name=value"),
+        help: ArgumentHelp("Set a parameter. Repeatable, once for each name.", valueName: "name=value"),
         transform: ParameterDefinition.parse
     )
     var parameters: [ParameterDefinition] = []
 
-    @Flag(help: "Replace what output directories of its jobs hold.")
+    @Flag(help: "Overwrite the output directories of the program's jobs.")
     var overwrite = false
 
-    @Flag(help: "End the job that runs another version of its actors, and go on with them.")
+    @Flag(help: "Stop the job that runs another version of the program's actors, and take them over.")
     var replace = false
 
     @OptionGroup var server: ServerAddress

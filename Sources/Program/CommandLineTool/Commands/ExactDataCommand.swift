@@ -9,9 +9,10 @@ import Foundation
 struct ExactDataCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "data",
-        abstract: "Show, copy and remove the maps, queues and actors that programs keep in a cluster.",
+        abstract: "Show, copy and remove the maps, queues and actors that programs store in a cluster.",
         discussion: """
-            They lie in spaces, such as map:users, queue:orders and actor:shop.fl, which outlast their programs.
+            Data is stored in spaces, such as map:users, queue:orders and actor:shop.fl. A space persists \
+            after its program has ended.
 
               weir data
               weir data export map:users > users.jsonl
@@ -30,7 +31,7 @@ extension DataSizesDocument {
     var table: String {
         // Spaces without a colon are internal state of jobs and clients.
         let own = self.spaces.filter { $0.name.contains(":") }
-        guard !own.isEmpty else { return "no program keeps anything\n" }
+        guard !own.isEmpty else { return "no program has stored any data\n" }
         let rows = own.map { [$0.name, "\($0.rows)", "\($0.items)", Quantity.bytes(Int64($0.bytes))] }
         return TextTable.text([["SPACE", "ROWS", "ITEMS", "SIZE"]] + rows)
     }
@@ -42,7 +43,7 @@ struct ListSpacesCommand: ToolCommand {
         commandName: "list",
         abstract: "List the spaces with their sizes.",
         discussion: """
-            Rows are entries of maps, states of actors and held locks; items are those of queues and mailboxes.
+            Rows are map entries, actor states and held locks. Items are the contents of queues and mailboxes.
             """
     )
 
@@ -63,20 +64,20 @@ struct ListSpacesCommand: ToolCommand {
 struct RemoveDataCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove",
-        abstract: "Remove all that spaces have, for good.",
+        abstract: "Permanently remove all data in the given spaces.",
         discussion: """
-            Cancel the programs before: one that runs makes its actors anew.
+            Cancel the programs first, because a running program recreates its actors.
 
               weir data remove map:users queue:orders
               weir data remove --program shop.fl
             """
     )
 
-    @Argument(help: "Spaces, as weir data lists them.")
+    @Argument(help: "The spaces, as listed by weir data.")
     var spaces: [String] = []
 
     @Option(
-        help: ArgumentHelp("Also the actors of this program, and messages that they didn't take.", valueName: "name")
+        help: ArgumentHelp("Also remove the actors and dead letters of this program.", valueName: "name")
     )
     var program: String?
 
@@ -84,7 +85,7 @@ struct RemoveDataCommand: ToolCommand {
 
     func validate() throws {
         guard !self.spaces.isEmpty || self.program != nil else {
-            throw ValidationError("name the spaces to remove, as weir data lists them, or a --program")
+            throw ValidationError("specify the spaces to remove, as listed by weir data, or use --program")
         }
     }
 
@@ -99,7 +100,7 @@ struct RemoveDataCommand: ToolCommand {
                 let known = sizes.spaces.map(\.name).filter { own.contains($0) }
                 guard !known.isEmpty else {
                     console.note(
-                        "error: can't remove the actors of '\(program)': there are none; 'weir data' lists all"
+                        "error: cannot remove the actors of '\(program)': it has none; 'weir data' lists all spaces"
                     )
                     return .refused
                 }

@@ -11,13 +11,14 @@ struct ExplainCommand: ToolCommand {
         commandName: "explain",
         abstract: "Show how a program's jobs will be run, and why.",
         discussion: """
-            For each job: what was written, what the planner made of it, which rewrites it applied \
-            or not and for which reason, and the stages that run, with their memory.
+            For each job, shows the logical plan, the optimised plan, which rewrites were or were not applied \
+            and why, and the stages with their memory budgets.
 
               weir explain jobs/word-count/job.fl
               weir explain jobs/word-count/job.fl --dot | dot -Tsvg > plan.svg
 
-            Exits with 0, 1 if a definition fails, 2 if the command line or the program is wrong.
+            Exits with 0 on success, 1 if evaluating a definition fails, and 2 if the command line or the \
+            program is invalid.
             """
     )
 
@@ -26,11 +27,11 @@ struct ExplainCommand: ToolCommand {
     @Flag(help: "Print a JSON array with an object for each job.")
     var json = false
 
-    @Flag(help: "Print a graph for each job, for Graphviz.")
+    @Flag(help: "Print a Graphviz graph for each job.")
     var dot = false
 
     func validate() throws {
-        guard !self.json || !self.dot else { throw ValidationError("--json and --dot exclude each other; give one") }
+        guard !self.json || !self.dot else { throw ValidationError("--json and --dot cannot be used together") }
     }
 
     func perform(_ console: Console) -> CommandStatus {

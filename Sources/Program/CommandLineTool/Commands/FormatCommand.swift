@@ -5,23 +5,23 @@ import FluentSyntax
 struct FormatCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "fmt",
-        abstract: "Lay programs out in the common form.",
+        abstract: "Format programs in the standard style.",
         discussion: """
-            Only white space changes; comments stay where they are. Prints the names of the files \
-            that it changed. A file that can't be read as a program is left alone.
+            Only whitespace changes, and comments are preserved. Prints the names of the changed files. A file \
+            that cannot be parsed is left unchanged.
 
               weir fmt jobs/word-count/job.fl
-              weir fmt --check jobs/*/job.fl     exits with 1 if one would change
-              weir fmt - < job.fl                from standard input to standard output
+              weir fmt --check jobs/*/job.fl     exit with 1 if a file would change
+              weir fmt - < job.fl                format standard input to standard output
 
-            Exits with 0 when all is done, 1 if --check found something, 2 if a file can't be read.
+            Exits with 0 on success, 1 if --check found an unformatted file, and 2 if a file cannot be read.
             """
     )
 
-    @Argument(help: "The programs; '-' formats standard input to standard output.")
+    @Argument(help: "The programs to format. '-' formats standard input to standard output.")
     var jobs: [String]
 
-    @Flag(help: "Change nothing; name the files that would change.")
+    @Flag(help: "List the files that would change, without changing them.")
     var check = false
 
     func perform(_ console: Console) -> CommandStatus {

@@ -40,7 +40,7 @@ struct HandoverWait {
         // A rollback removes the checkpoints of the new job. If it has any, it started and was stopped later.
         let isRolledBack = job.hasEnded && job.state != .finished && job.checkpoints == nil
         guard isRolledBack || job.state == .failed else { return .done }
-        let outcome = isRolledBack ? "did not start, so \(self.predecessor) resumes" : "has failed after its start"
+        let outcome = isRolledBack ? "did not start, so \(self.predecessor) resumes" : "failed after it started"
         self.console.note("error: \(self.id) \(outcome)")
         self.console.note(job.text)
         return .failed

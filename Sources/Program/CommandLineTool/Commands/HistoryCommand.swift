@@ -8,44 +8,43 @@ import WireFormat
 struct HistoryCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "history",
-        abstract: "Say whether a recorded history is linearizable, or strictly serializable.",
+        abstract: "Check whether a recorded history is linearizable or strictly serializable.",
         discussion: """
-            Reads JSON lines in the order in which things happened, two for each operation: when \
-            a client asked, and when it was answered.
+            Reads JSON lines in chronological order, two for each operation: one for the invocation and one \
+            for the response.
 
               {"process": 1, "type": "invoke", "f": "write", "key": "x", "value": 5}
               {"process": 1, "type": "ok", "f": "write", "key": "x", "value": 5}
 
-            "type" is "invoke", "ok", "fail" (it certainly had no effect) or "info" (nobody \
-            knows; the same is true if there is no second line). "f" says what the history is \
-            about:
+            "type" is "invoke", "ok", "fail" (the operation definitely had no effect) or "info" (the outcome \
+            is unknown, as it is if the second line is missing). "f" determines the data model:
 
-              "read", "write", "cas"  Registers. A read's value is what it saw, that of "cas" is \
-            [expected, new]; null is a key that was never written.
+              "read", "write", "cas"  Registers. The value of a read is its result, and the value of "cas" \
+            is [expected, new]. null denotes a key that was never written.
               "txn"  Transactions over lists. The value is a list of ["append", KEY, VALUE] and \
             ["read", KEY, LIST]. Each value is appended to a key at most once.
-              "enqueue", "dequeue"  Queues. Each value is enqueued at most once; null is an \
+              "enqueue", "dequeue"  Queues. Each value is enqueued at most once. null denotes an \
             empty queue.
 
-            Exit codes: 0 nothing contradicts what a single copy would answer, 1 something does, \
-            with the fewest operations found that show it, 2 the file can't be read, 3 unknown, \
-            as the search of a register was given up after --steps.
+            Exits with 0 if the history is consistent with a single copy of the data, 1 if it is not (the \
+            smallest counter-example found is shown), 2 if the file cannot be read, and 3 if the result is \
+            unknown because the search for a register exceeded --steps.
 
               weir history history.jsonl
               weir history - --json < history.jsonl
             """
     )
 
-    @Argument(help: "The history; '-' reads it from standard input.")
+    @Argument(help: "The history file. '-' reads standard input.")
     var file: String
 
-    @Option(help: ArgumentHelp("Steps of the search of one register.", valueName: "n"))
+    @Option(help: ArgumentHelp("The maximum number of search steps for one register.", valueName: "n"))
     var steps = 20_000_000
 
-    @Flag(help: "Let values of a queue overtake each other.")
+    @Flag(help: "Allow a queue to deliver values out of order.")
     var unordered = false
 
-    @Flag(help: "Print one object.")
+    @Flag(help: "Print one JSON object.")
     var json = false
 
     func validate() throws {
@@ -62,7 +61,7 @@ struct HistoryCommand: ToolCommand {
                 try history.take(line, number: number)
             }
         } catch let error as HistoryFileError {
-            console.note("error: can't read the history '\(self.file)': \(error)")
+            console.note("error: cannot read the history '\(self.file)': \(error)")
             return .refused
         } catch {
             console.note("error: \(error)")
@@ -70,7 +69,7 @@ struct HistoryCommand: ToolCommand {
         }
         if history.skippedCount > 0 {
             let lines = HistoryAnswer.count(history.skippedCount, "line")
-            console.note("note: \(lines) left out, whose \"f\" \(history.form.functions)")
+            console.note("note: skipped \(lines) whose \"f\" \(history.form.functions)")
         }
         let answer = history.answer(stepLimit: self.steps, isOrdered: !self.unordered)
         console.write(text: self.json ? answer.json.text : answer.text)

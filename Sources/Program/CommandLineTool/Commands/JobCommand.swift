@@ -7,26 +7,30 @@ import Platform
 struct JobCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "job",
-        abstract: "Show what became of a job.",
+        abstract: "Show the status or result of a job.",
         discussion: "If the job has restarted, it shows the number of restarts and the last 8 reasons."
     )
 
-    @Argument(help: "The job, as weir jobs lists it.", completion: JobCompletion.kind)
+    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
     var id: String
 
-    @Flag(help: "Wait until it has ended. Ctrl-C ends the waiting, not the job.")
+    @Flag(help: "Wait until the job has ended. Ctrl-C stops waiting but does not stop the job.")
     var wait = false
 
-    @Flag(help: "Print the text of its program, and nothing else.")
+    @Flag(help: "Print only the source code of the job's program.")
     var program = false
 
     @OptionGroup var watching: WatchOptions
     @OptionGroup var options: ServerOptions
 
     func validate() throws {
-        if self.wait, self.watching.watch { throw ValidationError("--wait shows the end, --watch the way: choose one") }
+        if self.wait, self.watching.watch {
+            throw ValidationError(
+                "--wait and --watch cannot be used together; --wait shows the result, and --watch shows progress"
+            )
+        }
         guard !self.program || !(self.wait || self.watching.watch) else {
-            throw ValidationError("--program prints the program: leave out --wait and --watch")
+            throw ValidationError("--program cannot be used with --wait or --watch")
         }
     }
 

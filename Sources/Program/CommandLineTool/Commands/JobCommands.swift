@@ -14,26 +14,26 @@ import ProgramRuntime
 struct SubmitCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "submit",
-        abstract: "Have a cluster run a program.",
+        abstract: "Submit a program to a cluster.",
         discussion: """
-            The nodes read and write the paths that the program names, so these are absolute. Files \
-            are read on nodes that see them.
+            Paths in the program must be absolute, because the nodes read and write them. Files are read on \
+            the nodes that can access them.
 
               weir submit count.fl --wait
               weir submit count.fl -D in='/data/*.txt' --server 10.0.0.5:8401
 
             If the program has streams, actors or services, the command waits until they have \
-            started, and fails if the cluster refuses them. After 30 s it prints a note and succeeds.
+            started, and fails if the cluster rejects them. After 30 s it prints a note and succeeds.
 
-            Streams go on when a node is lost: from their newest checkpoint, which several nodes \
-            have. One that was cancelled goes on, also as another program, with --from:
+            If a node is lost, streams resume from their latest checkpoint, which is replicated on several \
+            nodes. Use --from to resume a cancelled stream, even with a different program:
 
               weir cancel job-12
               weir submit clicks-2.fl --from job-12
 
-            It gets the parameters that job-12 had, but for those that -D sets anew.
+            The new job inherits the parameters of job-12, unless -D overrides them.
 
-            A savepoint is named by its absolute path, which all nodes must see.
+            To resume from a savepoint, give its absolute path, which all nodes must be able to access.
             """
     )
 
@@ -45,37 +45,37 @@ struct SubmitCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Worker processes of each job; if it isn't given, one on each node, and one for a stream.",
+            "The number of worker processes per job. The default is one per node, or one for a stream.",
             valueName: "n"
         )
     )
     var workers: Int?
 
-    @Option(help: ArgumentHelp("Threads; one for each processor if it isn't given.", valueName: "n"))
+    @Option(help: ArgumentHelp("The number of threads. The default is one per processor.", valueName: "n"))
     var parallelism: Int?
 
     @Option(
         help: ArgumentHelp(
-            "Run it only on nodes that were started with this --label. Repeatable: they must have all.",
+            "Run only on nodes that were started with this --label. If repeated, a node must have all the labels.",
             valueName: "name=value"
         )
     )
     var on: [String] = []
 
-    @Flag(help: "Replace what the output directory holds.")
+    @Flag(help: "Overwrite the output directory.")
     var overwrite = false
 
-    @Flag(help: "Take over the streams and actors of the job that runs a program with this name.")
+    @Flag(help: "Take over the streams and actors of the running job that has the same program name.")
     var replace = false
 
     @Option(
-        help: ArgumentHelp("Time from one checkpoint of its streams to the next. (default: 10s)", valueName: "time"),
+        help: ArgumentHelp("The interval between stream checkpoints. (default: 10s)", valueName: "time"),
         transform: TimeValue.positive
     )
     var checkpointInterval: Int64?
 
     @Option(
-        help: ArgumentHelp("Stop its streams when nothing came for so long.", valueName: "time"),
+        help: ArgumentHelp("Stop the streams after they have received no input for this long.", valueName: "time"),
         transform: TimeValue.positive
     )
     var untilIdle: Int64?
@@ -90,7 +90,8 @@ struct SubmitCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Begin its streams again after this time. (default: at once, then 400ms..10s)",
+            "The delay before streams restart. With a range, it doubles each time. (default: none at first, then "
+                + "400ms..10s)",
             valueName: "time[..time]"
         ),
         transform: TimeValue.range
@@ -99,13 +100,13 @@ struct SubmitCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Go on with the stopped streams or the actors of this job, or from a savepoint.",
+            "Resume the stopped streams or the actors of this job, or resume from a savepoint.",
             valueName: "job|dir"
         )
     )
     var from: String?
 
-    @Flag(help: "Wait until it has ended, and show how far it is. Ctrl-C ends the waiting, not the job.")
+    @Flag(help: "Show progress until the job has ended. Ctrl-C stops waiting but does not stop the job.")
     var wait = false
 
     @OptionGroup var options: ServerOptions
@@ -145,8 +146,8 @@ struct SubmitCommand: ToolCommand {
         guard let file = CheckedFile.load(self.file, console: console) else { return .refused }
         guard file.source.bytes.count <= JobSubmission.sourceBytesLimit else {
             console.note(
-                "error: can't submit '\(file.source.name)': it has \(file.source.bytes.count) bytes, and nodes take at most "
-                    + "\(JobSubmission.sourceBytesLimit); let it read its data from files"
+                "error: cannot submit '\(file.source.name)': it has \(file.source.bytes.count) bytes, but nodes accept "
+                    + "at most \(JobSubmission.sourceBytesLimit); move its data to files"
             )
             return .refused
         }
@@ -182,7 +183,7 @@ struct SubmitCommand: ToolCommand {
                 console.flush()
                 return self.waitForStart(of: job, file.program, console)
             }
-            console.note("\(job.id) is submitted; Ctrl-C ends the waiting, not the job")
+            console.note("submitted \(job.id); Ctrl-C stops waiting but does not stop the job")
             return JobWait(id: job.id, options: self.options, console: console).run(hasAnswered: true)
         }
     }
@@ -201,12 +202,12 @@ struct SubmitCommand: ToolCommand {
 struct CancelCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "cancel",
-        abstract: "Stop a job of a cluster.",
+        abstract: "Stop a job on a cluster.",
         discussion:
-            "Of a batch job no output remains; streams leave a last checkpoint, from which weir submit --from goes on."
+            "A batch job leaves no output. Streams take a final checkpoint, from which weir submit --from can resume."
     )
 
-    @Argument(help: "The job, as weir jobs lists it.", completion: JobCompletion.kind)
+    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
     var id: String
 
     @OptionGroup var options: ServerOptions
@@ -216,7 +217,7 @@ struct CancelCommand: ToolCommand {
         case .failure(let problem): return problem.status
         case .success(let job):
             guard !self.options.json else { return .done }
-            let stopping = "\(job.id) is stopping; weir job \(job.id) --wait waits for its end"
+            let stopping = "\(job.id) is stopping; weir job \(job.id) --wait waits until it has ended"
             console.write(job.hasEnded ? job.report.text : MarkedText(stopping))
             return .done
         }
@@ -228,10 +229,10 @@ struct ResultsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "results",
         abstract: "Print the output of a job that has ended.",
-        discussion: "Any node can be asked: it finds the one that has the directory."
+        discussion: "The request can go to any node, which locates the node that has the output directory."
     )
 
-    @Argument(help: "The job, as weir jobs lists it.", completion: JobCompletion.kind)
+    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
     var id: String
 
     @OptionGroup var options: ServerOptions
@@ -255,14 +256,14 @@ struct ResultsCommand: ToolCommand {
 struct RescaleCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "rescale",
-        abstract: "Let the streams of a job go on with more or fewer threads.",
-        discussion: "Stops them behind a last checkpoint, and prints the id of the job that goes on from there."
+        abstract: "Change the number of threads of a job's streams.",
+        discussion: "Stops the streams after a final checkpoint, and prints the id of the new job that resumes from it."
     )
 
-    @Argument(help: "The job, as weir jobs lists it.", completion: JobCompletion.kind)
+    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
     var id: String
 
-    @Argument(help: "Threads, from 1 to 4096.")
+    @Argument(help: "The number of threads, from 1 to 4096.")
     var parallelism: Int
 
     @OptionGroup var options: ServerOptions
@@ -271,7 +272,7 @@ struct RescaleCommand: ToolCommand {
 
     func validate() throws {
         guard (1...4_096).contains(self.parallelism) else {
-            throw ValidationError("there must be from 1 to 4096 threads")
+            throw ValidationError("the number of threads must be from 1 to 4096")
         }
     }
 

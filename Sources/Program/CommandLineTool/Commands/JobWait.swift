@@ -28,7 +28,10 @@ struct JobWait {
         // Without the signal handler, Ctrl-C still ends the wait but prints no message.
         let watch = try? TerminationWatch { [console, id] signal in
             console.flush()
-            console.note("\(id) runs on: 'weir job \(id) --wait' waits for it again, 'weir cancel \(id)' stops it")
+            console.note(
+                "\(id) is still running; use 'weir job \(id) --wait' to wait for it again, or 'weir cancel \(id)' to "
+                    + "stop it"
+            )
             // Avoid `exit`, which would destroy state that the waiting thread is still using.
             _exit(signal.exitCode)
         }

@@ -8,7 +8,7 @@ import Platform
 struct JobsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "jobs",
-        abstract: "List the jobs of a cluster, the newest last.",
+        abstract: "List the jobs of a cluster, oldest first.",
         discussion: """
             A job that is starting, or that restarts repeatedly, is listed with the reason.
 
@@ -20,14 +20,14 @@ struct JobsCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Only those that are \(JobSelection.stateList). Repeatable.",
+            "Show only jobs in this state: \(JobSelection.stateList). Repeatable.",
             valueName: "state"
         )
     )
     var state: [String] = []
 
     @Option(
-        help: ArgumentHelp("Only the newest so many. (default: 40 on a terminal, otherwise all)", valueName: "n")
+        help: ArgumentHelp("Show only the newest n jobs. (default: 40 on a terminal, otherwise all)", valueName: "n")
     )
     var last: Int?
 
@@ -38,7 +38,7 @@ struct JobsCommand: ToolCommand {
 
     func validate() throws {
         for state in self.state where !JobSelection.states.contains(state) {
-            throw ValidationError("--state is one of \(JobSelection.stateList), not '\(state)'")
+            throw ValidationError("--state must be one of \(JobSelection.stateList), not '\(state)'")
         }
         guard (self.last ?? 1) > 0 else { throw ValidationError("--last must be at least 1") }
     }
@@ -61,7 +61,7 @@ struct JobsCommand: ToolCommand {
                 console.note("error: \(problem.message)")
                 return .init(problem)
             } catch {
-                console.note("error: can't read the node's answer: \(error)")
+                console.note("error: cannot decode the node's response: \(error)")
                 return .init(nil, .failed)
             }
         }

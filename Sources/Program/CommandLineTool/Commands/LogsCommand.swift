@@ -7,19 +7,20 @@ import Platform
 struct LogsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "logs",
-        abstract: "Print what a job said last.",
+        abstract: "Print the recent logs of a job.",
         discussion: """
-            That is what its program and its actors print, and the standard output and standard error of its worker \
-            processes: up to 256 KiB from each node since it was started. The nodes' own logs have all that workers said.
+            The logs contain what the program and its actors print, and the standard output and standard \
+            error of its worker processes. Each node keeps up to 256 KiB since it was started. The nodes' own \
+            logs contain the complete output of the workers.
 
               weir logs job-12 --follow
             """
     )
 
-    @Argument(help: "The job, as weir jobs lists it.", completion: JobCompletion.kind)
+    @Argument(help: "The job id, as listed by weir jobs.", completion: JobCompletion.kind)
     var id: String
 
-    @Flag(name: .shortAndLong, help: "Go on with what they say from then on, until the job has ended.")
+    @Flag(name: .shortAndLong, help: "Keep printing new output until the job has ended.")
     var follow = false
 
     @OptionGroup var options: ServerOptions
@@ -28,7 +29,7 @@ struct LogsCommand: ToolCommand {
 
     func validate() throws {
         guard !self.follow || !self.options.json else {
-            throw ValidationError("--follow prints text as it comes: leave out --json")
+            throw ValidationError("--follow cannot be used with --json, because it prints plain text as it arrives")
         }
     }
 

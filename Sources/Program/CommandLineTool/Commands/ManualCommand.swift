@@ -5,9 +5,9 @@ import Foundation
 struct ManualCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "manual",
-        abstract: "Print the manual page, for man.",
+        abstract: "Print the manual page in man format.",
         discussion: """
-            It holds what --help says of every command.
+            The page contains the --help text of every command.
 
               weir manual > /usr/local/share/man/man1/weir.1
               weir manual | man -l -
@@ -20,7 +20,7 @@ struct ManualCommand: ToolCommand {
             console.write(text: ManualPage(tool.command).text)
             return .done
         } catch {
-            console.note("error: can't read weir's own help: \(error)")
+            console.note("error: cannot read weir's own help: \(error)")
             return .failed
         }
     }

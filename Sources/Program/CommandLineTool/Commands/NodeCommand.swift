@@ -18,14 +18,14 @@ struct NodeCommand: ToolCommand {
         commandName: "node",
         abstract: "Run a node of a cluster.",
         discussion: """
-            The first node founds a cluster; the others name any node of it:
+            The first node creates a cluster. Other nodes join it through any existing node:
 
               weir node --data a --listen 127.0.0.1:7401 --http 127.0.0.1:8401
               weir node --data b --join 127.0.0.1:7401
               weir node --data c --join 127.0.0.1:7401
 
-            With three nodes the cluster bears the loss of any one. A node that is started again \
-            with its data directory is who it was. When it serves, it prints a line like
+            A cluster of three nodes tolerates the loss of any one. A node that is restarted with the same \
+            data directory keeps its identity. When it is ready, it prints a line like
 
               ready http://127.0.0.1:8401 node 1 at 127.0.0.1:7401
             """
@@ -33,33 +33,44 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "A YAML file with more of these options, such as 'listen: 10.0.0.1:7401'; weir config shows what holds.",
+            "A YAML file that sets these options, such as 'listen: 10.0.0.1:7401'. weir config shows the effective "
+                + "settings.",
             valueName: "file"
         )
     )
     var config: String?
 
-    @Option(help: ArgumentHelp("Where identity, logs and snapshots lie.", valueName: "dir"))
+    @Option(help: ArgumentHelp("The directory for the node's identity, logs and snapshots.", valueName: "dir"))
     var data = "weir-data"
 
-    @Option(help: ArgumentHelp("Where other nodes reach this one; port 0 takes a free one.", valueName: "host:port"))
+    @Option(
+        help: ArgumentHelp(
+            "The address for connections from other nodes. Port 0 selects a free port.",
+            valueName: "host:port"
+        )
+    )
     var listen = "127.0.0.1:0"
 
-    @Option(help: ArgumentHelp("Where people and programs do.", valueName: "host:port"))
+    @Option(help: ArgumentHelp("The address of the HTTP API and the dashboard.", valueName: "host:port"))
     var http = "127.0.0.1:0"
 
-    @Option(help: ArgumentHelp("Certificate for HTTPS, with its chain, as PEM.", valueName: "file"))
+    @Option(help: ArgumentHelp("The HTTPS certificate and its chain, in PEM format.", valueName: "file"))
     var httpCertificate: String?
 
-    @Option(help: ArgumentHelp("The private key of that certificate, as PEM.", valueName: "file"))
+    @Option(help: ArgumentHelp("The private key of the HTTPS certificate, in PEM format.", valueName: "file"))
     var httpKey: String?
 
-    @Option(help: ArgumentHelp("Tokens that people and programs must show, one on each line.", valueName: "file"))
+    @Option(
+        help: ArgumentHelp(
+            "A file of bearer tokens, one per line. HTTP clients must present one of them.",
+            valueName: "file"
+        )
+    )
     var httpTokens: String?
 
     @Option(
         help: ArgumentHelp(
-            "A further name by which people reach it, such as that of a proxy. Repeatable.",
+            "An additional host name by which clients reach the node, such as that of a proxy. Repeatable.",
             valueName: "name[:port]"
         )
     )
@@ -68,12 +79,13 @@ struct NodeCommand: ToolCommand {
     @Option(help: ArgumentHelp("Any node of the cluster to join. Repeatable.", valueName: "host:port"))
     var join: [String] = []
 
-    @Option(help: "What 'weir cluster token' printed, for a cluster whose connections are secured.")
+    @Option(help: "The join token from 'weir cluster token', to join a secured cluster.")
     var token: String?
 
     @Option(
         help: ArgumentHelp(
-            "What a new node does: 'voter' may decide, 'worker' runs jobs. (default: voter,worker)",
+            "The roles of a new node: a 'voter' may take part in consensus, and a 'worker' runs jobs. (default: "
+                + "voter,worker)",
             valueName: "roles"
         ),
         transform: NodeRoles.parse
@@ -82,7 +94,7 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "What is special about it, such as zone=a: weir submit --on asks for such nodes. Repeatable.",
+            "A node label, such as zone=a, which weir submit --on can select. Repeatable.",
             valueName: "name=value"
         )
     )
@@ -90,16 +102,24 @@ struct NodeCommand: ToolCommand {
 
     @Option(
         help: ArgumentHelp(
-            "How many worker processes of jobs it adds to what the cluster has at the same time: further jobs wait.",
+            "The number of concurrent worker processes that this node adds to the cluster's capacity. Jobs wait if all "
+                + "slots are in use.",
             valueName: "n"
         )
     )
     var slots = ClusterConfiguration.slotStandardCount
 
-    @Option(help: ArgumentHelp("What the cluster is called: for its founder, or to join no other.", valueName: "name"))
+    @Option(
+        help: ArgumentHelp(
+            "The name of the cluster to create. A joining node joins only a cluster with this name.",
+            valueName: "name"
+        )
+    )
     var cluster: String?
 
-    @Option(help: ArgumentHelp("How many nodes decide, when there are enough: an odd number.", valueName: "n"))
+    @Option(
+        help: ArgumentHelp("The number of voting nodes, if enough nodes are available. Must be odd.", valueName: "n")
+    )
     var voters = 3
 
     @Option(
@@ -111,7 +131,7 @@ struct NodeCommand: ToolCommand {
     )
     var allowHosts: [String] = []
 
-    @Flag(help: "Listen beyond this machine though connections aren't encrypted yet.")
+    @Flag(help: "Allow listening on non-loopback addresses without encryption.")
     var insecure = false
 
     private static let slotsLimit = 4_096
@@ -128,36 +148,35 @@ struct NodeCommand: ToolCommand {
         let joined = self.join.map { ("--join", $0) }
         for (name, text) in [("--listen", self.listen), ("--http", self.http)] + joined {
             guard let address = NodeAddress(text) else {
-                throw ValidationError("can't use \(name) '\(text)': it must be HOST:PORT, like 127.0.0.1:7401")
+                throw ValidationError("cannot use \(name) '\(text)': it must be HOST:PORT, like 127.0.0.1:7401")
             }
             guard name != "--listen" || !address.isEverywhere else {
                 throw ValidationError(
-                    "can't use --listen \(address): the other nodes are told this address, and it names no machine; use one of this "
-                        + "machine's, by which they reach it"
+                    "cannot use --listen \(address): the address is advertised to other nodes, so it cannot be a "
+                        + "wildcard; use an address at which they can reach this machine"
                 )
             }
             let isSecured = name == "--listen" ? self.isSecured : self.httpCertificate != nil && self.httpTokens != nil
             guard name == "--join" || address.isLoopback || self.insecure || isSecured else {
                 throw ValidationError(
-                    "can't use \(name) \(address): whoever reaches it could change everything, as connections to it aren't "
-                        + "secured; use an address of 127.0.0.1, run 'weir cluster init' first (for --listen), give it --http-certificate "
-                        + "and --http-tokens (for --http), or say --insecure in "
-                        + "a network that you trust"
+                    "cannot use \(name) \(address): connections to it are not secured, so anyone who can reach it "
+                        + "would have full access; use 127.0.0.1, run 'weir cluster init' first (for --listen), set "
+                        + "--http-certificate and --http-tokens (for --http), or pass --insecure on a trusted network"
                 )
             }
         }
         guard (self.httpCertificate == nil) == (self.httpKey == nil) else {
-            throw ValidationError("--http-certificate and --http-key go together")
+            throw ValidationError("--http-certificate and --http-key must be used together")
         }
         guard (1...Self.slotsLimit).contains(self.slots) else {
-            throw ValidationError("can't have --slots \(self.slots): it must be from 1 to \(Self.slotsLimit)")
+            throw ValidationError("cannot use --slots \(self.slots): it must be from 1 to \(Self.slotsLimit)")
         }
         do { _ = try NodeLabels(self.label) } catch { throw ValidationError("\(error)") }
         do { _ = try HostPolicy(self.allowHosts.joined(separator: ",")) } catch {
-            throw ValidationError("can't use --allow-hosts: \(error)")
+            throw ValidationError("cannot use --allow-hosts: \(error)")
         }
         guard self.voters % 2 == 1, (1...7).contains(self.voters) else {
-            throw ValidationError("can't have --voters \(self.voters): it must be 1, 3, 5 or 7")
+            throw ValidationError("cannot use --voters \(self.voters): it must be 1, 3, 5 or 7")
         }
     }
 
@@ -184,7 +203,7 @@ struct NodeCommand: ToolCommand {
         OutboundClient.restrictProcess(to: self.allowHosts.joined(separator: ","))
         guard let listen = NodeAddress(self.listen), let http = NodeAddress(self.http) else { return .refused }
         if self.insecure {
-            console.note("warning: whoever reaches this node can change everything, as --insecure allows")
+            console.note("warning: --insecure gives full access to anyone who can reach this node")
         }
         var configuration = ClusterConfiguration(directory: self.data)
         configuration.listen = listen
@@ -238,7 +257,7 @@ extension NodeRoles {
             switch word {
             case "voter": roles.insert(.voter)
             case "worker": roles.insert(.worker)
-            default: throw ValidationError("a role is 'voter' or 'worker', found '\(word)'")
+            default: throw ValidationError("a role must be 'voter' or 'worker', found '\(word)'")
             }
         }
         return roles

@@ -7,12 +7,12 @@ import ControlAPI
 struct NodesCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "nodes",
-        abstract: "List the nodes of a cluster, and who leads it."
+        abstract: "List the nodes of a cluster and its leader."
     )
 
     @Option(
         help: ArgumentHelp(
-            "First take this node off for good; one that runs ends when others decide in its place.",
+            "Permanently remove this node first. If it is running, it exits once other nodes have taken over its vote.",
             valueName: "number"
         )
     )
@@ -41,11 +41,11 @@ struct NodesCommand: ToolCommand {
         let rows = status.nodes.map { node in
             let part = node.leads ? "leader" : node.votes ? "voter" : "follower"
             let role = node.works ? part : "\(part), no jobs"
-            let state = node.status == "up" && !node.answers ? "up, doesn't answer" : node.status
+            let state = node.status == "up" && !node.answers ? "up, not responding" : node.status
             return [String(node.id), state, role, node.address, node.http] + (hasLabels ? [labels(node)] : [])
         }
         let head = ["NODE", "STATUS", "ROLE", "ADDRESS", "HTTP"] + (hasLabels ? ["LABELS"] : [])
         let text = TextTable.text([head] + rows)
-        return status.hasLeader ? text : text + "\nno leader: a majority of the voters must run\n"
+        return status.hasLeader ? text : text + "\nno leader: a majority of the voters must be running\n"
     }
 }

@@ -12,36 +12,36 @@ import ProgramRuntime
 struct RunCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "run",
-        abstract: "Run a program and its jobs here, on all processors.",
+        abstract: "Run a program and its jobs locally, on all processors.",
         discussion: """
-            Shows how far each job is and, when it ends, where its output lies, how much it read \
-            and wrote, and what it took. What the program prints goes to standard output.
+            Shows the progress of each job and, when it ends, its output location, the amount of data read \
+            and written, and the resources used. Anything that the program prints goes to standard output.
 
               weir run jobs/word-count/job.fl
               weir run jobs/word-count/job.fl -D input='books/*.txt' --overwrite
               weir run big.fl --memory 512MiB --parallelism 2 --json > summary.json
               weir run clickstream.fl --state state --checkpoint-interval 10s --resume
 
-            A stream runs until it is stopped, or its input ends; stopped with --state it takes a last \
-            checkpoint, and ends with 0.
+            A stream runs until it is stopped or its input ends. With --state, a stopped stream takes a final \
+            checkpoint and exits with 0.
 
-            Ctrl-C cancels the jobs and removes what they left half-written; a second one ends at \
-            once. Exits with 0 when all is done, 1 if a job failed, 2 if the command line or the program \
-            is wrong, 130 on Ctrl-C, 143 on SIGTERM, 141 without a word if whoever read the output went away.
+            Ctrl-C cancels the jobs and removes their partial output. A second Ctrl-C exits immediately. \
+            Exits with 0 on success, 1 if a job failed, 2 if the command line or the program is invalid, \
+            130 on Ctrl-C, 143 on SIGTERM, and silently with 141 if the output pipe was closed.
             """
     )
 
     @OptionGroup var program: ProgramOptions
 
-    @Flag(help: "Replace what output directories hold.")
+    @Flag(help: "Overwrite existing output directories.")
     var overwrite = false
 
     @Flag(
-        help: "Print one JSON object at the end; what the program prints and writes to (stdout) goes to standard error."
+        help: "Print one JSON object at the end. Program output and records written to (stdout) go to standard error."
     )
     var json = false
 
-    @Flag(help: "With --json, print the figures of each stream every second too, an object a line.")
+    @Flag(help: "With --json, also print the metrics of each stream every second, one object per line.")
     var watch = false
 
     @Flag(help: "Show no progress, no summary and no warnings.")
@@ -49,7 +49,10 @@ struct RunCommand: ToolCommand {
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Steps that a lambda may take for one record. (default: 100_000_000)", valueName: "n"),
+        help: ArgumentHelp(
+            "The maximum number of steps that a lambda may take per record. (default: 100_000_000)",
+            valueName: "n"
+        ),
         transform: OptionValue.steps
     )
     var stepLimit: Int?
@@ -57,7 +60,7 @@ struct RunCommand: ToolCommand {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Memory that a lambda may take for one record. (default: a share of --memory, at most 256MiB)",
+            "The maximum memory that a lambda may use per record. (default: a share of --memory, at most 256MiB)",
             valueName: "size"
         ),
         transform: OptionValue.recordMemory
@@ -67,23 +70,23 @@ struct RunCommand: ToolCommand {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Run each job and stream over so many worker processes, from 1 to 64: what ends one of them doesn't end it.",
+            "Run each job and stream in this many worker processes, from 1 to 64. A job survives the loss of a worker.",
             valueName: "n"
         ),
         transform: OptionValue.processes
     )
     var processes: Int?
 
-    @Flag(help: "Let services listen on other interfaces than loopback without :tls.")
+    @Flag(help: "Allow services to listen on non-loopback interfaces without :tls.")
     var insecure = false
 
     @OptionGroup(title: "Streams") var streaming: StreamingArguments
 
-    @OptionGroup(title: "Trying out") var development: DevelopmentOptions
+    @OptionGroup(title: "Development") var development: DevelopmentOptions
 
     func validate() throws {
         guard self.json || !self.watch else {
-            throw ValidationError("--watch goes with --json: without it figures are shown anyway")
+            throw ValidationError("--watch requires --json; without --json, metrics are shown by default")
         }
         if let problem = Failpoint.problem { throw ValidationError(problem) }
     }

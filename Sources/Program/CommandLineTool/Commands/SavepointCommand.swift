@@ -10,15 +10,16 @@ import Storage
 struct SavepointCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "savepoint",
-        abstract: "Copy the newest checkpoint of a stream, which may be running, into a directory of its own.",
+        abstract: "Copy the latest checkpoint of a running or stopped stream into a separate directory.",
         discussion: """
-            The copy needs nothing beside it and is retired by nobody. What the stream has read behind its newest \
-            checkpoint isn't in it.
+            The copy is self-contained and is never deleted automatically. It does not include input that the \
+            stream has read after its latest checkpoint.
 
               weir savepoint state/clickstream savepoints
               weir run job.fl --from savepoints/checkpoint-12 --state elsewhere
 
-            For a job of a cluster, the node that is asked writes it, into a directory of each stream:
+            For a cluster job, the node that receives the request writes the savepoint, with one directory \
+            per stream:
 
               weir savepoint job-12 /shared/savepoints
               weir submit job.fl --from /shared/savepoints
@@ -31,12 +32,12 @@ struct SavepointCommand: ToolCommand {
     private static let attemptLimit = 5
 
     @Argument(
-        help: "A job of a cluster, or a stream's state directory: what --state named, and the stream's name below it."
+        help: "A cluster job, or a stream's state directory (the --state directory followed by the stream's name)."
     )
     var origin: String
 
     @Argument(
-        help: "Where the directory checkpoint-N is made; it may hold other savepoints.",
+        help: "The directory in which checkpoint-N is created. It may contain other savepoints.",
         transform: OptionValue.path
     )
     var target: String
@@ -76,7 +77,7 @@ struct SavepointCommand: ToolCommand {
             var problem: CheckpointError?
             for _ in 0..<Self.attemptLimit {
                 guard let number = try store.list().numbers.last else {
-                    console.note("error: can't make a savepoint: there is no checkpoint in '\(self.origin)' yet")
+                    console.note("error: cannot create a savepoint: there is no checkpoint in '\(self.origin)' yet")
                     return .failed
                 }
                 do {
@@ -90,7 +91,7 @@ struct SavepointCommand: ToolCommand {
                     problem = error
                 }
             }
-            throw problem ?? .state("can't make a savepoint: every checkpoint was retired while it was copied")
+            throw problem ?? .state("cannot create a savepoint: every checkpoint was deleted while it was being copied")
         } catch {
             console.note("error: \(error)")
             return .failed

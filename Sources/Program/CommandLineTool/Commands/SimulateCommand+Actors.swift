@@ -22,7 +22,7 @@ extension SimulateCommand {
         let seeds = (0..<UInt64(self.runs ?? Self.actorRuns)).lazy.map { first &+ $0 }
         do throws(ProgramProblem) {
             for job in checked.program.jobNames {
-                console.note("warning: \(job) isn't simulated: only the actors of this program are")
+                console.note("warning: \(job) is not simulated, because only the actors of this program are simulated")
             }
             let search = try simulation.search(
                 seeds,
