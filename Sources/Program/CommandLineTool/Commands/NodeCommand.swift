@@ -210,7 +210,8 @@ struct NodeCommand: ToolCommand {
         configuration.seeds = self.join.compactMap { NodeAddress($0) }
         configuration.roles = self.role ?? .all
         configuration.slotCount = self.slots
-        configuration.labels = (try? NodeLabels(self.label)) ?? NodeLabels()  // `validate()` has already checked the labels.
+        // `validate()` has already checked the labels.
+        configuration.labels = (try? NodeLabels(self.label)) ?? NodeLabels()
         configuration.clusterName = self.cluster
         var access = ControlAccess()
         access.hosts = self.httpHost
