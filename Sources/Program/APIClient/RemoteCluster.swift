@@ -6,13 +6,13 @@ package import JobsCore
 package import RaftKV
 package import ProgramRuntime
 
-/// A cluster that is asked over HTTP, for programs of `weir eval`.
+/// Access to a cluster over HTTP, for programs that `weir eval` runs.
 package struct RemoteCluster: ClusterAccess {
     private var client: ControlClient
 
     package init(_ client: ControlClient) { self.client = client }
 
-    /// For requests that their callers send again.
+    /// A copy that abandons unresponsive nodes early, for requests that the caller retries.
     var impatient: RemoteCluster {
         var cluster = self
         cluster.client.isImpatient = true
@@ -21,7 +21,9 @@ package struct RemoteCluster: ClusterAccess {
 
     // MARK: Requests
 
-    /// The body of an answer; nil where there is nothing of what was asked for.
+    /// Sends a request and returns the response.
+    ///
+    /// Error statuses are thrown, except for 404, 412 and, if `acceptsConflict` is true, 409.
     func ask(
         _ method: ControlClient.Method,
         _ path: String,
@@ -42,7 +44,7 @@ package struct RemoteCluster: ClusterAccess {
 
     private static func detail(of answer: ControlClient.Answer) -> String {
         let problem = try? JSONDecoder().decode(ProblemDocument.self, from: Data(answer.body))
-        return problem?.detail ?? "the node answered \(answer.status)"
+        return problem?.detail ?? "the node responded with status \(answer.status)"
     }
 
     private func ask<Value: Decodable>(
@@ -56,7 +58,9 @@ package struct RemoteCluster: ClusterAccess {
         do {
             return try JSONDecoder().decode(type, from: Data(answer.body))
         } catch {
-            throw .node("can't read the node's answer: \(error); run the same weir everywhere")
+            throw .node(
+                "cannot decode the node's response: \(error); use the same version of weir on the client and the nodes"
+            )
         }
     }
 
@@ -65,10 +69,10 @@ package struct RemoteCluster: ClusterAccess {
     private static func encoded(_ value: some Encodable) -> [UInt8] {
         guard !(value is Nothing) else { return [] }
         let encoder = JSONEncoder()
-        // A request that is sent again is the same one only if its bytes are.
+        // A retried request is recognised only if its bytes are identical.
         encoder.outputFormatting = .sortedKeys
         guard let data = try? encoder.encode(value) else {
-            preconditionFailure("texts and numbers always encode")
+            preconditionFailure("strings and numbers always encode")
         }
         return Array(data)
     }
@@ -84,7 +88,7 @@ package struct RemoteCluster: ClusterAccess {
             electionTimeout: times?.electionTimeout,
             heartbeatInterval: times?.heartbeatInterval
         )
-        // Where the group is there with other times, it keeps them.
+        // If the group already exists with different timings, it keeps them.
         _ = try self.ask(.put, "/v1/raft/\(name)", body: Self.encoded(body), acceptsConflict: true)
     }
 
@@ -97,7 +101,7 @@ package struct RemoteCluster: ClusterAccess {
         let answer = try self.ask(.get, Self.path(group, key) + query)
         guard answer.status == 200 else { return nil }
         guard let version = answer.entityTag.flatMap({ UInt64($0.filter(\.isNumber)) }) else {
-            throw .node("can't read the node's answer: it has no version; run the same weir everywhere")
+            throw .node("the node's response has no version; use the same version of weir on the client and the nodes")
         }
         return KeyValueStore.Item(value: answer.body, version: version)
     }
@@ -141,7 +145,9 @@ package struct RemoteCluster: ClusterAccess {
 
     // MARK: Jobs
 
-    /// The node that is asked looks by itself whether the job is a stream.
+    /// Submits a job.
+    ///
+    /// `isStream` is ignored, because the receiving node determines that itself.
     package func submit(_ program: JobSubmission, isStream: Bool) throws(ClusterError) -> String {
         var submission = SubmissionDocument(
             source: program.source,

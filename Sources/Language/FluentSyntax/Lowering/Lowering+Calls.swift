@@ -1,5 +1,5 @@
 extension Lowering {
-    /// A call of a function value.
+    /// Lowers a call of a function value.
     mutating func lowerCall(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let function = self.lower(items[0])
         let arguments = items.dropFirst().map { self.lower($0) }
@@ -14,7 +14,7 @@ extension Lowering {
         if let name = items[0].symbol, self.scope.local(name) == nil, case .actor = self.globals[name]?.role {
             return self.fail(
                 "not-a-function",
-                "\(name) is an actor and can't be called",
+                "\(name) is an actor and cannot be called",
                 help: "send it a message: (! (actor \(name)) (message argument))",
                 at: items[0].range
             )
@@ -22,7 +22,7 @@ extension Lowering {
         if case .global(let name) = function.kind, case .job = self.globals[name]?.role {
             return self.fail(
                 "not-a-function",
-                "\(name) is a job and can't be called",
+                "\(name) is a job and cannot be called",
                 help: "submit it: (submit-job \(name))",
                 at: items[0].range
             )
@@ -30,7 +30,7 @@ extension Lowering {
         return Expression(.call(function: function, arguments: arguments), range: range)
     }
 
-    /// How many arguments a callee takes, if the text says.
+    /// Returns the number of parameters of a callee, if it is known statically.
     func parameterCount(of callee: SyntaxNode) -> Int? {
         if let parameters = callee.lambdaParameters { return parameters.count }
         guard let name = callee.symbol else { return nil }
@@ -99,7 +99,7 @@ extension Lowering {
         return Expression(.builtin(builtin, arguments: arguments), range: range)
     }
 
-    /// Reports an order that is certainly neither `<` nor `>`, as in `(sort xs :desc)`.
+    /// Reports a sort order that is known to be neither `<` nor `>`, as in `(sort xs :desc)`.
     private mutating func checkSortOrder(of builtin: Builtin, _ arguments: [Expression]) {
         guard builtin == .sort || builtin == .sortBy, arguments.count == builtin.signature.maximumCount else { return }
         let (order, list) = (arguments[arguments.count - 2], arguments[arguments.count - 1])
@@ -112,24 +112,24 @@ extension Lowering {
         guard isWrong, !self.diagnostics.hasError(in: order.range) else { return }
         self.diagnostics.error(
             "sort-order",
-            "the order of \(builtin.name) is < or >, and comes before the list",
+            "the sort order of \(builtin.name) must be < or >, and must come before the list",
             help: "write (\(builtin.name) \(builtin == .sort ? "" : "function ")> list) for descending order",
             at: order.range
         )
     }
 
-    /// Reports the name of a job where what `submit-job` gives is needed.
+    /// Reports an error if a job definition is passed instead of the result of `submit-job`.
     private mutating func checkIsSubmitted(_ value: Expression, for builtin: Builtin) {
         guard case .global(let name) = value.kind, case .job = self.globals[name]?.role else { return }
         self.diagnostics.error(
             "not-submitted",
-            "\(builtin.name) needs a submitted job, and \(name) is the definition of one",
-            help: "submit it, and keep what that gives: (let ((job (submit-job \(name)))) … (\(builtin.name) job))",
+            "\(builtin.name) needs a submitted job, but \(name) is a job definition",
+            help: "submit the job and use the result: (let ((job (submit-job \(name)))) … (\(builtin.name) job))",
             at: value.range
         )
     }
 
-    /// Checks the parameters of a lambda that is written as an argument of a builtin that calls it.
+    /// Checks the parameter count of a function that is passed to a higher-order builtin.
     private mutating func checkFunctionArgument(of builtin: Builtin, _ items: [SyntaxNode]) {
         let (place, expected) = builtin == .watchMap ? (2, 2) : (1, builtin.calledArgumentCount)
         guard let expected, items.count > place else { return }
@@ -148,7 +148,7 @@ extension Lowering {
 extension Builtin {
     fileprivate var takesSubmittedJob: Bool { self.handler == .jobs && self != .submitJob }
 
-    /// With how many arguments it calls the function that is its first argument.
+    /// The number of arguments that the builtin passes to its function argument, or nil if it has none.
     var calledArgumentCount: Int? {
         switch self {
         case .map, .filter, .flatMap, .groupBy, .sortBy, .any, .all, .forEachCall, .clusterOnNodeJoin,
@@ -161,7 +161,7 @@ extension Builtin {
 }
 
 extension Builtin.Signature {
-    /// `2 arguments`, `1 to 3 arguments`, `at least 1 argument`.
+    /// The accepted argument count as text, such as `2 arguments`, `1 to 3 arguments` or `at least 1 argument`.
     var countText: String {
         guard let maximumCount = self.maximumCount else { return "at least \(Lowering.counted(self.minimumCount))" }
         if maximumCount == self.minimumCount {

@@ -1,7 +1,8 @@
 import CoreTypes
 
 extension Lowering {
-    /// `(distributed-files "…" :format 'csv)`: positional arguments, then options.
+    /// Lowers a connector call such as `(distributed-files "…" :format 'csv)`, which has positional arguments followed
+    /// by options.
     mutating func lowerConnector(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         let name = items[0].symbol ?? ""
         if name == ConnectorName.union.rawValue { return self.lowerUnion(items, range: range) }
@@ -33,7 +34,7 @@ extension Lowering {
         return Expression(.connector(name: name, arguments: arguments, options: options), range: range)
     }
 
-    /// The positional arguments of a call, lowered, and its options as written.
+    /// Returns the lowered positional arguments of a call and its unlowered options.
     mutating func callParts(_ items: [SyntaxNode]) -> (arguments: [Expression], options: [WrittenOption]) {
         var index = 1
         var arguments: [Expression] = []
@@ -47,11 +48,13 @@ extension Lowering {
     struct WrittenOption {
         let name: String
         let value: SyntaxNode
-        /// Of the keyword.
+        /// The source range of the keyword.
         let range: SourceRange
     }
 
-    /// The `:name value` pairs of a form; duplicates and what isn't a pair are reported and left out.
+    /// Returns the `:name value` pairs of a form.
+    ///
+    /// Duplicates and malformed pairs are reported and omitted.
     mutating func optionPairs(_ items: ArraySlice<SyntaxNode>, of form: String) -> [WrittenOption] {
         var pairs: [WrittenOption] = []
         var firstPlaces: [String: SourceRange] = [:]
@@ -76,7 +79,7 @@ extension Lowering {
                 self.diagnostics.error(
                     "duplicate-option",
                     "the option :\(name) is given twice",
-                    help: "it is given at \(self.place(first)) already: remove one",
+                    help: "it is already given at \(self.place(first)); remove one of them",
                     at: item.range
                 )
             } else {
@@ -88,7 +91,9 @@ extension Lowering {
         return pairs
     }
 
-    /// Reports an option that a form doesn't have; without `help`, with a list of those that it has.
+    /// Reports an unknown option.
+    ///
+    /// If `help` is nil, the hint lists the valid options.
     mutating func reportUnknownOption(
         _ option: WrittenOption,
         of form: String,
@@ -101,7 +106,7 @@ extension Lowering {
         self.diagnostics.error("unknown-option", message, help: nearest + advice, at: option.range)
     }
 
-    // MARK: Values of options that have their own words
+    // MARK: Options with a fixed set of values
 
     mutating func lowerOption(_ name: String, _ value: SyntaxNode) -> Expression {
         switch name {
@@ -126,7 +131,7 @@ extension Lowering {
             guard case .connector(_, let arguments, let options) = call.kind else { return call }
             if let option = options.first {
                 let message = "dead-letter has no option :\(option.name)"
-                let help = "give it to the sink: (dead-letter (distributed-path \"…\" :overwrite true))"
+                let help = "set the option on the sink: (dead-letter (distributed-path \"…\" :overwrite true))"
                 return self.fail("unknown-option", message, help: help, at: value.range)
             }
             guard arguments.count == 1 else {
@@ -148,7 +153,9 @@ extension Lowering {
         return self.lowerConnector(items, range: value.range)
     }
 
-    /// One of a few words, as a quoted symbol, keyword or string; lowered to a symbol.
+    /// Lowers an option value that must be one of `words` to a symbol.
+    ///
+    /// The value may be a quoted symbol, a keyword or a string.
     private mutating func lowerWord(
         _ value: SyntaxNode,
         of option: String,
@@ -161,8 +168,8 @@ extension Lowering {
         guard let word = constant.optionText else {
             return self.fail(
                 "option-type",
-                ":\(option) takes a word, found \(value.description)",
-                help: "right are \(list)",
+                ":\(option) must be a symbol, keyword or string, found \(value.description)",
+                help: "valid values are \(list)",
                 at: value.range
             )
         }
@@ -170,15 +177,15 @@ extension Lowering {
             let nearest = NearestName.find(word, among: words).map { "did you mean '\($0)? " } ?? ""
             return self.fail(
                 "option-value",
-                ":\(option) can't be \(word)",
-                help: "\(nearest)right are \(list)",
+                ":\(option) cannot be \(word)",
+                help: "\(nearest)valid values are \(list)",
                 at: value.range
             )
         }
         return Expression(.constant(.symbol(word)), range: value.range)
     }
 
-    /// Reports a value that is known not to be a source, or not to be a sink.
+    /// Reports a value that is known not to be a valid source or sink for `role`.
     mutating func checkConnector(
         _ value: Expression,
         isAllowed: (ConnectorName) -> Bool,
@@ -193,7 +200,7 @@ extension Lowering {
         let found: String
         switch value.kind {
         case .connector(let name, _, _):
-            // Of these only their declarations say what they are for.
+            // Added connectors are checked against their declarations instead.
             if self.addedConnectors.contains(name) { return }
             if let connector = ConnectorName(rawValue: name), isAllowed(connector) { return }
             found = name
@@ -206,11 +213,11 @@ extension Lowering {
         let isUnion = use == .batchSource && found == ConnectorName.union.rawValue
         self.diagnostics.error(
             "option-type",
-            "\(role) can't be \(found)",
+            "\(role) cannot be \(found)",
             help: isUnion
                 ? "union is for streams; a batch job reads several inputs with (distributed-files \"a/*\" \"b/*\"), "
                     + "and (source-file) returns the file of a record"
-                : "right are \(right.joined(separator: ", "))",
+                : "use one of \(right.joined(separator: ", "))",
             at: value.range
         )
     }

@@ -2,10 +2,11 @@ extension Lowering {
     mutating func lowerIf(_ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard (3...4).contains(items.count) else {
             let found = items.count - 1
-            let help = found > 3 ? "put several forms into (do …)" : "write \(SpecialForm.if.usage)"
+            let help = found > 3 ? "wrap multiple forms in (do …)" : "write \(SpecialForm.if.usage)"
             return self.fail(
                 "malformed-form",
-                "if takes a condition, a result and perhaps another one, found \(found) form\(found == 1 ? "" : "s")",
+                "if takes a condition, a result and an optional else result, found \(found) "
+                    + "form\(found == 1 ? "" : "s")",
                 help: help,
                 at: range
             )
@@ -67,7 +68,9 @@ extension Lowering {
         }
     }
 
-    /// One clause; its condition is nil when it always holds, its body is nil when the condition is the result.
+    /// Lowers one `cond` clause.
+    ///
+    /// The condition is nil if it is always true, and the body is nil if the value of the condition is the result.
     private mutating func lowerCondClause(
         _ item: SyntaxNode
     ) -> (condition: Expression?, body: Expression?, range: SourceRange)? {
@@ -94,7 +97,7 @@ extension Lowering {
         self.diagnostics.error(
             "unreachable-clause",
             "this clause is never reached",
-            help: "the clause at \(self.place(decided)) always holds: put it last",
+            help: "the clause at \(self.place(decided)) always matches; move it to the end",
             at: range
         )
     }
@@ -113,7 +116,7 @@ extension Lowering {
                 _ = self.malformed(.attempt, "try takes one catch, then one finally", at: item.range)
             default:
                 guard catchForm == nil, finallyForm == nil else {
-                    _ = self.malformed(.attempt, "the body of try stands before catch and finally", at: item.range)
+                    _ = self.malformed(.attempt, "the body of try must come before catch and finally", at: item.range)
                     continue
                 }
                 body.append(item)
@@ -145,21 +148,25 @@ extension Lowering {
 
     // MARK: Threading
 
-    /// `(-> x (f a) g)`: `(g (f x a))`; `->>` puts the value last.
+    /// Lowers `(-> x (f a) g)` to `(g (f x a))`.
+    ///
+    /// `->>` passes the value as the last argument instead.
     mutating func lowerThread(_ form: SpecialForm, _ items: [SyntaxNode], range: SourceRange) -> Expression {
         guard items.count >= 2 else {
-            return self.malformed(form, "\(form.rawValue) needs a value to begin with", at: range)
+            return self.malformed(form, "\(form.rawValue) needs an initial value", at: range)
         }
         var value = items[1]
         for (index, step) in items.dropFirst(2).enumerated() {
-            // Checked before the nested tree is built: walking one that is too deep would exhaust the stack.
+            // Check the depth before building the nested tree, because traversing too deep a tree would overflow the
+            // stack.
             guard self.canNest(index + 1) else { return self.failNesting(in: range) }
             let whole = SourceRange(start: items[1].range.start, end: step.range.end)
             guard step.lambdaParameters == nil else {
                 return self.fail(
                     "malformed-form",
-                    "a function as a step of \(form.rawValue) would get the value among its parameters",
-                    help: "put it into parentheses of its own: ((lambda (x) …))",
+                    "a lambda cannot be a step of \(form.rawValue), because the value would be inserted into the "
+                        + "lambda form",
+                    help: "wrap it in another pair of parentheses: ((lambda (x) …))",
                     at: step.range
                 )
             }
@@ -172,7 +179,7 @@ extension Lowering {
             default:
                 return self.malformed(
                     form,
-                    "a step of \(form.rawValue) is a function or a call, found \(step.description)",
+                    "a step of \(form.rawValue) must be a function or a call, found \(step.description)",
                     at: step.range
                 )
             }
@@ -182,7 +189,7 @@ extension Lowering {
 }
 
 extension SyntaxNode {
-    /// The symbol that a list begins with.
+    /// The first element of a list, if it is a symbol.
     var headSymbol: String? {
         guard case .list(let items) = self.kind else { return nil }
         return items.first?.symbol

@@ -5,7 +5,7 @@ extension Lowering {
         var warnsWhenUnused = true
         /// The bindings of the parts, in the order of their evaluation.
         fileprivate(set) var bindings: [Binding] = []
-        /// The names that have been bound, none of which may occur again.
+        /// The names bound so far, which must not be bound again.
         var names: Set<String> = []
 
         func wrapping(_ body: Expression) -> Expression {
@@ -53,7 +53,7 @@ extension Lowering {
         }
         guard count < items.count else { return parts }
         if items[count].symbol != "&" || items.count != count + 2 {
-            let message = "the remaining elements are bound by & and one name, at the end of the pattern"
+            let message = "a rest pattern must be & followed by one name, at the end of the pattern"
             self.diagnostics.error("malformed-form", message, help: "write [a b & others]", at: items[count].range)
         }
         let others = Expression.Kind.builtin(.drop, arguments: [constant(.integer(Int64(count))), value])
@@ -75,8 +75,8 @@ extension Lowering {
                 self.diagnostics.error(
                     "malformed-form",
                     "a pattern has no option \(key.description)",
-                    help: "bind the map to a name and use (get map key default); a field of this name is written "
-                        + "as a string",
+                    help: "bind the map to a name and use (get map key default); to match a field with this name, "
+                        + "write the key as a string",
                     at: key.range
                 )
                 self.refusedNames.formUnion(target.patternNames)
@@ -117,7 +117,7 @@ extension Lowering {
         if isMixed, !isOwn { return true }
         self.diagnostics.warning(
             "ambiguous-binding",
-            "this is read as a name and its value, not as a pattern",
+            "this is interpreted as a name and its value, not as a pattern",
             help: "put each binding in parentheses: ((name value)…) or (([a b] value)…)",
             at: first.range
         )
@@ -134,7 +134,7 @@ extension Lowering {
 }
 
 extension SyntaxNode {
-    /// Whether it destructures a value when it is the target of a binding.
+    /// Whether the node destructures a value when it is the target of a binding.
     var isPattern: Bool {
         switch self.kind {
         case .vector, .map: true
@@ -142,7 +142,7 @@ extension SyntaxNode {
         }
     }
 
-    /// An upper bound on the number of bindings that it adds as a pattern.
+    /// An upper bound on the number of bindings that the node adds as a pattern.
     var partCount: Int {
         switch self.kind {
         case .vector(let items), .map(let items): items.reduce(items.count) { $0 + $1.partCount }
@@ -150,7 +150,7 @@ extension SyntaxNode {
         }
     }
 
-    /// Whether it is a name, or a pattern that consists of names.
+    /// Whether the node is a name, or a pattern that consists of names.
     fileprivate var isBindable: Bool {
         switch self.kind {
         case .symbol: true

@@ -3,9 +3,9 @@ extension Lowering {
     static let processUsage =
         "(process KEY [:ttl \"30 d\"] (on-event (lambda (event) …)) [(on-timer (lambda (time) …))])"
 
-    /// Lowers a clause at which records are exchanged by key.
+    /// Lowers a clause that repartitions records by key.
     ///
-    /// - Returns: Nil after an error.
+    /// Returns nil after an error.
     mutating func lowerStage(
         _ kind: ProcessorForm.Stage.Kind,
         _ clause: SyntaxNode,
@@ -13,7 +13,7 @@ extension Lowering {
         _ options: inout [JobForm.Option]
     ) -> ProcessorForm.Stage? {
         guard place.stage < ProcessorForm.stageLimit else {
-            let help = "do several things in one process"
+            let help = "combine several stages into one process clause"
             self.reportLimit("keyed stages", ProcessorForm.stageLimit, help: help, at: clause.range)
             return nil
         }
@@ -31,14 +31,18 @@ extension Lowering {
         let functions = parts.clauses.compactMap { self.lowerStateful($0, of: kind, at: place.stage, &options) }
         guard functions.count == parts.clauses.count else { return nil }
         guard kind != .process || functions.contains("on-event") else {
-            return self.refuseStage(kind, "process needs an on-event", at: clause.range)
+            return self.refuseStage(kind, "process needs an on-event clause", at: clause.range)
         }
         guard Set(functions).count == functions.count else {
-            return self.refuseStage(kind, "process has one on-event, and at most one on-timer", at: clause.range)
+            return self.refuseStage(
+                kind,
+                "process takes exactly one on-event and at most one on-timer",
+                at: clause.range
+            )
         }
         let written = self.lowerStageOptions(parts.options, of: kind, at: place.stage, &options)
         guard kind != .deduplicate || written.contains("within") else {
-            let message = "deduplicate needs :within: for how long a key isn't let through again"
+            let message = "deduplicate needs :within, the period during which duplicates of a key are dropped"
             return self.refuseStage(kind, message, at: clause.range)
         }
         return ProcessorForm.Stage(
@@ -80,7 +84,7 @@ extension Lowering {
         return written.map(\.name)
     }
 
-    /// Lowers `(on-event F)` or `(on-timer F)` and returns which of them it is.
+    /// Lowers `(on-event F)` or `(on-timer F)` and returns the name of the clause.
     private mutating func lowerStateful(
         _ clause: SyntaxNode,
         of kind: ProcessorForm.Stage.Kind,
@@ -88,7 +92,7 @@ extension Lowering {
         _ options: inout [JobForm.Option]
     ) -> String? {
         guard kind == .process, let name = clause.headSymbol, ["on-event", "on-timer"].contains(name) else {
-            _ = self.refuseStage(kind, "\(kind.rawValue) can't have this clause", at: clause.range)
+            _ = self.refuseStage(kind, "this clause is not allowed in \(kind.rawValue)", at: clause.range)
             return nil
         }
         let shape: FunctionShape = name == "on-event" ? .event : .timer
@@ -109,7 +113,9 @@ extension Lowering {
         return name
     }
 
-    /// `state` and `key` where a function runs with the state of a key, and the `key` of an actor.
+    /// Resolves `state` and `key` in a function with keyed state, and `key` in an actor.
+    ///
+    /// Returns nil for other names and contexts.
     func statefulValue(_ name: String, range: SourceRange) -> Expression? {
         guard self.isStateful || self.isInActor, let builtin = Builtin(name: name),
             builtin == .groupKey || builtin == .state && self.isStateful
@@ -117,13 +123,15 @@ extension Lowering {
         return Expression(.builtin(builtin, arguments: []), range: range)
     }
 
-    /// `(emit record)` in such a function: the record goes on as it is.
+    /// Lowers `(emit record)` in a function with keyed state.
+    ///
+    /// The record is passed on unchanged.
     mutating func passing(_ arguments: [Expression], range: SourceRange) -> Expression {
         guard arguments.count == 1 else {
             return self.fail(
                 "argument-count",
-                "emit takes the record here, got \(Self.counted(arguments.count))",
-                help: "write (emit record): what follows gives it its key",
+                "emit takes only a record here, got \(Self.counted(arguments.count))",
+                help: "write (emit record); the following clauses determine its key",
                 at: range
             )
         }

@@ -1,8 +1,8 @@
-/// `define-supervisor`: a definition like that of an actor, with a function that judges failures in the place of `receive`.
+/// `define-supervisor`, which resembles an actor definition but has a failure handler instead of `receive`.
 extension Lowering {
     private static let supervisorOptionNames = ["strategy", "max-restarts", "within", "children", "supervisor"]
 
-    /// More restarts than these aren't counted.
+    /// The largest allowed value of `:max-restarts`.
     private static let restartsLimit: Int64 = 1_000
 
     mutating func lowerSupervisor(_ items: [SyntaxNode], range: SourceRange) -> Expression {
@@ -47,24 +47,24 @@ extension Lowering {
             return strategy.optionText.map { .string(Array($0.utf8)) }
         case ("strategy", _):
             let names = SupervisorStrategy.allCases.map { "'\($0.rawValue)" }.joined(separator: ", ")
-            self.refuseValue(of: option, "who begins again with an actor that failed", help: "write one of \(names)")
+            self.refuseValue(of: option, "a restart strategy", help: "write one of \(names)")
         case ("within", let span?) where TimeSpan.problem(with: span, atLeast: 1) == nil:
             return TimeSpan.milliseconds(of: span).map { .integer($0) }
-        case ("within", _): self.refuseValue(of: option, "a span of time", help: TimeSpan.advice)
+        case ("within", _): self.refuseValue(of: option, "a duration", help: TimeSpan.advice)
         case (_, .integer(0...Self.restartsLimit)?): return value.constant
         default: self.refuseValue(of: option, "a number from 0 to \(Self.restartsLimit)", help: "write :max-restarts 3")
         }
         return nil
     }
 
-    /// Lowers `(on-failure (lambda (actor error) …))`; nil where there is none.
+    /// Lowers `(on-failure (lambda (actor error) …))`, or returns nil if there is no such clause.
     private mutating func lowerOnFailure(_ clauses: [SyntaxNode]) -> Expression? {
         var function: Expression?
         for clause in clauses {
             guard function == nil, clause.headSymbol == ActorForms.onFailure, let items = clause.elements,
                 items.count == 2
             else {
-                let message = "define-supervisor has options, and one on-failure with a function"
+                let message = "define-supervisor takes options and at most one on-failure clause with a function"
                 _ = self.malformed(.supervisor, message, at: clause.range)
                 continue
             }
@@ -78,7 +78,7 @@ extension Lowering {
 
     // MARK: Names
 
-    /// The value of `:supervisor`: a name, above its definition as well.
+    /// Lowers the value of `:supervisor`, which may name a supervisor that is defined later in the program.
     mutating func supervisorName(_ option: WrittenOption) -> Constant? {
         let supervisors = self.globals.actors.supervisors
         if let name = option.value.symbol ?? option.value.word, supervisors.contains(name) {
@@ -102,10 +102,11 @@ extension Lowering {
         return .list(names.map { .string(Array($0.utf8)) })
     }
 
-    /// Reports where it isn't clear who supervises an actor or a supervisor.
+    /// Reports an actor or supervisor whose own supervisor is ambiguous.
     mutating func checkSupervision(of name: String, at range: SourceRange) {
         guard let problem = self.globals.actors.supervisionProblem(of: name) else { return }
-        let help = "name each in the :children of one supervisor, or that one in its :supervisor"
+        let help =
+            "list each actor in the :children of one supervisor, or name that supervisor in the actor's :supervisor"
         self.diagnostics.error("supervision", problem, help: help, at: range)
     }
 }

@@ -1,5 +1,7 @@
 extension Reader {
-    /// Reads what isn't a bracket; nil after an error that leaves nothing to stand in.
+    /// Reads an atom.
+    ///
+    /// Returns nil after an error for which there is no placeholder.
     mutating func readAtom() -> SyntaxNode? {
         let byte = self.bytes[self.position]
         switch byte {
@@ -14,7 +16,7 @@ extension Reader {
         }
     }
 
-    /// `#t`, `#f`, and `#"` of a regular expression.
+    /// Reads `#t`, `#f`, or a regular expression that starts with `#"`.
     private mutating func readHash() -> SyntaxNode? {
         if self.peek(1) == UInt8(ascii: "\"") { return self.readRegex() }
         let start = self.position
@@ -28,7 +30,7 @@ extension Reader {
             self.diagnostics.error(
                 "unexpected-character",
                 "expected #t, #f or a regular expression #\"…\", found #\(word)",
-                help: "booleans are true and false, comments begin with ;",
+                help: "booleans are written true and false, and comments start with ;",
                 at: range
             )
             return nil
@@ -67,7 +69,7 @@ extension Reader {
     private mutating func skipUnexpected() -> SyntaxNode? {
         let start = self.position
         guard let length = UTF8Scan.scalarLength(in: self.bytes, at: start) else {
-            // It was reported with the other bytes that aren't UTF-8.
+            // The byte has already been reported as invalid UTF-8.
             self.position += 1
             return nil
         }
@@ -92,11 +94,11 @@ extension Reader {
 
     private static func adviceOnCharacter(_ text: String) -> String {
         switch text {
-        case ",": "elements are separated by spaces alone"
-        case "\u{201C}", "\u{201D}", "\u{201E}": "strings begin and end with a straight quote: \""
+        case ",": "separate elements with spaces, not commas"
+        case "\u{201C}", "\u{201D}", "\u{201E}": "enclose strings in straight quotes: \""
         case "\u{2018}", "\u{2019}", "`": "quote data with a straight single quote: 'name"
-        case "\\": "a backslash has a meaning only inside strings and regular expressions"
-        case "\u{A0}": "this is a no-break space: replace it by a normal one"
+        case "\\": "a backslash is only valid inside strings and regular expressions"
+        case "\u{A0}": "this is a no-break space; replace it with a normal space"
         default:
             "names consist of ASCII letters, digits and + - * / = < > ! ? % & | . _ : '; put other text into a string"
         }
@@ -116,17 +118,17 @@ extension Reader {
             self.diagnostics.error(
                 "number-range",
                 "\(word) is too large for a float",
-                help: "the largest is 1.7976931348623157e308",
+                help: "the largest float is 1.7976931348623157e308",
                 at: range
             )
             return SyntaxNode(.float(0), range: range)
         case .malformed(let advice):
-            self.diagnostics.error("invalid-number", "\(word) isn't a number", help: advice, at: range)
+            self.diagnostics.error("invalid-number", "\(word) is not a number", help: advice, at: range)
             return SyntaxNode(.integer(0), range: range)
         }
     }
 
-    /// Takes the bytes that can go on a symbol.
+    /// Consumes the bytes that can continue a symbol.
     private mutating func takeWord() -> String {
         let start = self.position
         while let byte = self.peek(), TextByte.continuesSymbol(byte) { self.position += 1 }
@@ -135,24 +137,28 @@ extension Reader {
 
     // MARK: Encoding
 
-    /// No text has one byte in so many that is zero.
+    /// A file is treated as binary if more than one in this many bytes is zero.
     private static let zeroShare = 16
 
-    /// Says once of a file with many zero bytes that it is no text: each of them would be a message otherwise.
+    /// Reports a file with many zero bytes as binary, to avoid one error per byte.
+    ///
+    /// Returns whether it did so.
     mutating func reportsBinary() -> Bool {
         guard let zero = self.bytes.firstIndex(of: 0),
             self.bytes.count(where: { $0 == 0 }) > self.bytes.count / Self.zeroShare
         else { return false }
         self.diagnostics.error(
             "invalid-utf8",
-            "expected text, found a byte that is zero",
-            help: "save the file as UTF-8, or name the program and not another file",
+            "expected text, found a NUL byte",
+            help: "save the file as UTF-8, or check that this is the program file",
             at: SourceRange(start: zero, end: zero + 1)
         )
         return true
     }
 
-    /// In a file of another encoding each letter beyond ASCII isn't UTF-8: the first places say it all.
+    /// The maximum number of encoding errors to report.
+    ///
+    /// In a file with another encoding, every non-ASCII character would be one.
     private static let shownInvalidCount = 3
 
     mutating func reportInvalidEncoding() {
@@ -163,7 +169,7 @@ extension Reader {
             }
             let rest = range.end - range.start > shown.count ? " …" : ""
             let otherCount = index + 1 == Self.shownInvalidCount ? ranges.count - Self.shownInvalidCount : 0
-            let others = otherCount > 0 ? ", and more such bytes in \(otherCount) other places" : ""
+            let others = otherCount > 0 ? ", and invalid bytes in \(otherCount) other places" : ""
             self.diagnostics.error(
                 "invalid-utf8",
                 "expected UTF-8, found byte\(shown.count == 1 ? "" : "s") \(shown.joined(separator: " "))\(rest)\(others)",

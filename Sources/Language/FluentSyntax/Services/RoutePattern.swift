@@ -37,7 +37,7 @@ package struct RoutePattern: Hashable, Sendable {
                 throw Problem(message: "in the path \(text), write :\(part.dropFirst().dropLast()) instead of \(part)")
             }
             if case .parameter(let name) = segment, name.isEmpty || segments.contains(segment) {
-                throw Problem(message: "in the path \(text), each parameter needs a name of its own, as in /:id")
+                throw Problem(message: "in the path \(text), each parameter needs a unique name, as in /:id")
             }
             segments.append(segment)
         }
@@ -45,7 +45,9 @@ package struct RoutePattern: Hashable, Sendable {
         self.segments = segments
     }
 
-    /// The segments without the names of parameters: two patterns of one shape match the same paths.
+    /// The segments without parameter names.
+    ///
+    /// Two patterns with the same shape match the same paths.
     package var shape: [Segment] {
         self.segments.map { if case .parameter = $0 { .parameter("") } else { $0 } }
     }

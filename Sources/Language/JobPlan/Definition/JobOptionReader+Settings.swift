@@ -1,7 +1,8 @@
 import FluentSyntax
 
 extension JobOptionReader {
-    /// The combiner, checked: a function from some values of a key to one value that can stand for them.
+    /// Validates and returns the combiner, a function that reduces some values of a key to one value that can replace
+    /// them.
     mutating func combiner() -> Constant? {
         guard let value = self.values["combiner"], value != .nil else { return nil }
         if self.values["reduce"] == nil {
@@ -23,7 +24,7 @@ extension JobOptionReader {
             let count = closure.lambda.parameters.count
             self.report(
                 "parameter-count",
-                ":combiner takes one parameter, the list of values, not \(count)",
+                ":combiner must take one parameter, the list of values, but takes \(count)",
                 help: "write (lambda (values) …)",
                 option: "combiner"
             )
@@ -38,7 +39,7 @@ extension JobOptionReader {
         return nil
     }
 
-    /// `(lambda (values) (sum values))` is `sum`.
+    /// Returns the builtin that a closure merely wraps, such as `sum` for `(lambda (values) (sum values))`.
     private static func wrappedBuiltin(_ closure: Closure) -> Constant? {
         guard
             case .builtin(let builtin, let arguments) = closure.lambda.body.kind,
@@ -51,21 +52,21 @@ extension JobOptionReader {
     }
 
     private mutating func refuse(combiner builtin: Builtin) {
-        let rule = "a combiner may run any number of times, also none, also on its own results"
-        let advice = "leave :combiner out: the planner finds aggregates in :reduce and ships their partial states"
+        let rule = "a combiner may run zero or more times, including on its own results"
+        let advice = "remove :combiner; the planner detects aggregates in :reduce and applies partial aggregation"
         switch builtin {
         case .count, .countDistinct, .mean:
             self.report(
                 "combiner-not-repeatable",
-                "\(builtin.name) can't be a combiner: \(rule), and the \(builtin.name) of "
-                    + "\(builtin.name)s isn't the \(builtin.name) of the values",
+                "\(builtin.name) cannot be a combiner: \(rule), and the \(builtin.name) of \(builtin.name)s is not the "
+                    + "\(builtin.name) of the values",
                 help: advice,
                 option: "combiner"
             )
         default:
             self.report(
                 "combiner-not-repeatable",
-                "\(builtin.name) can't be a combiner: its result can't stand for the values it was made from",
+                "\(builtin.name) cannot be a combiner, because its result cannot replace its input values",
                 help: "write sum, min, max or (lambda (values) …)",
                 option: "combiner"
             )
@@ -138,7 +139,9 @@ extension JobOptionReader {
         }
     }
 
-    /// The record format of a source or sink call; its own option comes before the job's.
+    /// Returns the record format of a source or sink.
+    ///
+    /// Its own `:format` takes precedence over the job's.
     mutating func format(
         of call: ConnectorCall,
         fallback: Constant?,
@@ -160,7 +163,7 @@ extension JobOptionReader {
                 Diagnostic(
                     .error,
                     "option-value",
-                    ":format is one of \(RecordFormat.names.joined(separator: ", ")), not "
+                    ":format must be one of \(RecordFormat.names.joined(separator: ", ")), not "
                         + (value.optionText ?? value.typeName),
                     at: call.option("format") == nil ? self.place(of: "format") : call.range
                 )

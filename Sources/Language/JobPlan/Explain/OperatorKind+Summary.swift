@@ -1,7 +1,7 @@
 import FluentSyntax
 
 extension OperatorKind {
-    /// What it does, in a few words; never contains a secret.
+    /// A short description of the operator, which never contains a secret.
     var summary: String {
         let printer = ExpressionPrinter()
         switch self {
@@ -39,7 +39,7 @@ extension DecodeStep {
             let names = fields.map(\.name).joined(separator: ", ")
             text += fields.isEmpty ? ", no fields" : ", fields \(names)"
         }
-        if case .elided = self.lines { text += ", lines not cut" }
+        if case .elided = self.lines { text += ", line splitting elided" }
         return text
     }
 }

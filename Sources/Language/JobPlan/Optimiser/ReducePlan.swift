@@ -1,6 +1,6 @@
 import FluentSyntax
 
-/// What runs before the shuffle, what travels through it, and what runs behind it.
+/// The plan for the combiner, the shuffle payload and the reduce function.
 struct ReducePlan {
     let combine: CombineFunction?
     let payload: ShufflePayload
@@ -45,7 +45,7 @@ struct ReducePlan {
         let obstacle = obstacle ?? aggregated.flatMap { Self.missingState(among: $0.aggregates) }
         guard let aggregated, obstacle == nil else {
             let reason = obstacle?.reason ?? "there is nothing to combine"
-            let text = "no combiner: values are shipped whole because \(reason)"
+            let text = "no combiner: all values are shuffled because \(reason)"
             return Placement(
                 combine: nil,
                 payload: .values,
@@ -53,7 +53,7 @@ struct ReducePlan {
             )
         }
         let text = "partial states of the aggregates are built before the shuffle"
-        let reason = combiner.map { "the combiner \($0.name) is the aggregate of reduce itself: " } ?? ""
+        let reason = combiner.map { "the combiner \($0.name) is the same as the aggregate in reduce: " } ?? ""
         return Placement(
             combine: .partialStates(aggregated.aggregates),
             payload: .partialStates(aggregated.aggregates),
@@ -61,31 +61,32 @@ struct ReducePlan {
         )
     }
 
-    /// The first aggregate whose partial states aren't kept.
+    /// Returns an obstacle for the first aggregate that has no partial state.
     private static func missingState(among aggregates: [AggregateCall]) -> RewriteObstacle? {
         guard let call = aggregates.first(where: { !$0.hasPartialState }) else { return nil }
         let what = call.input == nil ? call.kind.rawValue : "\(call.kind.rawValue) of a part of each value"
-        return RewriteObstacle("no partial states are kept of \(what)", at: call.range)
+        return RewriteObstacle("partial aggregation is not supported for \(what)", at: call.range)
     }
 }
 
 extension CombineFunction {
-    /// Whether combining first and then aggregating is the same as aggregating: `sum` of `sum`s.
+    /// Returns whether combining before aggregating gives the same result as aggregating alone, as with a `sum` of
+    /// `sum`s.
     fileprivate func isSame(as aggregates: [AggregateCall]) -> Bool {
         guard case .builtin(let builtin) = self, let kind = AggregateKind(builtin) else { return false }
         return !aggregates.isEmpty && aggregates.allSatisfy { $0.kind == kind && $0.input == nil }
     }
 
-    /// Where it runs, for people.
+    /// A human-readable description of where the combiner runs.
     fileprivate var placementText: String {
         let place =
             switch self {
             case .builtin(.sum), .builtin(.min), .builtin(.max): "in the combine tables before the shuffle"
             case .builtin, .closure, .partialStates:
-                "over the values that the combine tables collect before the shuffle, key by key"
+                "on the values of each key that the combine tables collect before the shuffle"
             }
-        return "the combiner \(self.name) runs \(place), and again where a reduce table is spilled; "
-            + "reduce gets its results"
+        return "the combiner \(self.name) runs \(place), and again when a reduce table is spilled; reduce receives its "
+            + "results"
     }
 
     var name: String {

@@ -1,9 +1,9 @@
 import FluentSyntax
 
-/// Makes the map of a stream emit what the aggregates of its reduce are over, instead of a value of which they take parts.
+/// A pass that makes a stream's map function emit the inputs of the aggregates instead of the whole value.
 ///
-/// What is moved into the map runs for records that a window may never see, late ones, so it moves only where it can't
-/// fail.
+/// Code that is moved into the map also runs for late records that never reach a window, so it is moved only if it
+/// cannot fail.
 struct ColumnPlacement {
     struct Columns {
         let map: WholeMap
@@ -17,7 +17,7 @@ struct ColumnPlacement {
     private let format: RecordFormat
     private let context: Inliner.Context
 
-    /// Why the columns can't be placed.
+    /// The reason why the columns cannot be moved into the map.
     private(set) var obstacle: RewriteObstacle?
 
     init(_ calls: [AggregateCall], map: WholeMap, format: RecordFormat, context: Inliner.Context) {
@@ -27,7 +27,7 @@ struct ColumnPlacement {
         self.context = context
     }
 
-    /// - Returns: Nil where there is an ``obstacle``.
+    /// Returns the columns, or nil if there is an ``obstacle``.
     mutating func placed() -> Columns? {
         let inputs = self.distinctInputs
         let counted = self.calls.filter { $0.kind == .count }.compactMap(\.input)
@@ -41,7 +41,7 @@ struct ColumnPlacement {
             types: self.context.types
         )
         guard let map = emissions.rewritten(in: self.context) else {
-            // Nothing is read of the values that are emitted: shipping them does no harm.
+            // The aggregates need no part of the emitted values, so it is safe to shuffle them unchanged.
             if self.calls.allSatisfy({ $0.input == nil }) { return self.unchanged(inputs) }
             self.obstacle = emissions.obstacle
             return nil
@@ -50,8 +50,8 @@ struct ColumnPlacement {
         let texts = inputs.map { $0.map { printer.text($0.lambda) } ?? "the value" }
         let reason =
             texts.isEmpty
-            ? "no value is shipped: records are only counted"
-            : "instead of a value these are shipped: \(texts.joined(separator: ", "))"
+            ? "no values are shuffled, because records are only counted"
+            : "these columns are shuffled instead of the value: \(texts.joined(separator: ", "))"
         return Columns(
             map: map,
             columnCount: inputs.count,
@@ -65,11 +65,13 @@ struct ColumnPlacement {
             map: self.map,
             columnCount: 1,
             aggregates: self.aggregates(over: inputs),
-            rewrite: Rewrite(.columns, isApplied: false, "the values are shipped as they are emitted")
+            rewrite: Rewrite(.columns, isApplied: false, "the emitted values are shuffled unchanged")
         )
     }
 
-    /// What the aggregates that read values are over, each once; nil: the value as it is.
+    /// The distinct inputs of the aggregates that read values.
+    ///
+    /// A nil element denotes the value itself.
     private var distinctInputs: [Closure?] {
         var inputs: [Closure?] = []
         for call in self.calls where call.kind != .count {

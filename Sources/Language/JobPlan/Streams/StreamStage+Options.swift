@@ -1,9 +1,9 @@
 import FluentSyntax
 
 extension JobOptionReader {
-    /// A keyed stage of a processor.
+    /// Reads a keyed stage of a processor.
     ///
-    /// - Returns: Nil after a problem.
+    /// Returns nil after an error.
     mutating func stage(_ stage: ProcessorForm.Stage, at index: Int) -> StreamProcessing.Stage? {
         let problemCount = self.problems.count
         let keyOptions = (0..<stage.keyCount).map { ProcessorForm.stageOption(index, "key \($0)") }
@@ -72,7 +72,7 @@ extension JobOptionReader {
         return nil
     }
 
-    /// What a stage is called in checkpoints: stays the same when other clauses come and go.
+    /// Returns the name of a stage in checkpoints, which is stable when other clauses are added or removed.
     private mutating func stageName(
         of stage: ProcessorForm.Stage,
         at index: Int,
@@ -85,7 +85,7 @@ extension JobOptionReader {
             guard let name = value.optionText, !name.isEmpty, name != "window" else {
                 self.report(
                     "option-value",
-                    "a stage's :name needs a text, and can't be window",
+                    "a stage's :name must be a non-empty string other than \"window\"",
                     help: "write :name \"last-seen\"",
                     option: option
                 )
@@ -93,12 +93,12 @@ extension JobOptionReader {
             }
             let isTaken = others.contains { self.values[ProcessorForm.stageOption($0.offset, "name")] == value }
             if isTaken {
-                let message = "two stages are called \(name)"
+                let message = "two stages are named \(name)"
                 self.report("duplicate-name", message, help: "choose another name", option: option)
             }
             return name
         }
-        // There is one at most.
+        // A processor has at most one join, so its name is unique.
         if let join = stage.join { return Self.standardName(.join, [join.left, join.right]) }
         let name = Self.standardName(stage.kind, self.keyNames(keyOptions))
         let earlier = others.filter { other in

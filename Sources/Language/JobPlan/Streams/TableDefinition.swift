@@ -1,22 +1,22 @@
 package import FluentSyntax
 
-/// What a `(table SOURCE :key :field)` says: records that functions look up by one of their fields.
+/// An evaluated `(table SOURCE :key :field)`, whose records functions look up by one field.
 package struct TableDefinition: Sendable {
     package let source: ConnectorCall
     package let format: RecordFormat
 
-    /// The field by whose value records are found.
+    /// The field by which records are looked up.
     package let key: String
 
-    /// What it may take; nil leaves that to whoever runs the job.
+    /// The memory budget of the table.
+    ///
+    /// If nil, the job runner chooses it.
     package let memoryBytes: Int64?
 
     package static let constructor = "table"
     static let usage = "(table (distributed-files \"products.csv\" :format (csv :header true)) :key :id)"
 
-    /// Checks the evaluated arguments of a call.
-    ///
-    /// - Throws: All problems at once.
+    /// Validates the evaluated arguments of a call, and throws an error that contains all problems found.
     package init(_ call: ConnectorCall) throws(JobDefinitionError) {
         let form = JobForm(kind: .streamingJob, name: Self.constructor, options: [])
         var values: [String: Constant] = [:]
@@ -40,11 +40,14 @@ extension JobOptionReader {
             StreamSetting(rawValue: source.name) == nil,
             ![StreamSourceCall.union, TableDefinition.constructor].contains(source.name)
         else {
-            self.reportTable("a table is made of one source, and of no union", at: call)
+            self.reportTable("a table needs exactly one source, which cannot be a union", at: call)
             return nil
         }
         guard !source.isStoreSource else {
-            self.reportTable("a table can't be made of a queue or of changes; lookup reads a map itself", at: call)
+            self.reportTable(
+                "the source of a table cannot be a queue or changes; lookup can read a map directly",
+                at: call
+            )
             return nil
         }
         guard let key = call.option("key")?.optionText else {
@@ -56,7 +59,7 @@ extension JobOptionReader {
         case .json: break
         case .csv(let dialect) where dialect.hasHeader: break
         case .text, .csv, .bytes, .stored:
-            let message = "the records of a table have fields, and those of format \(format.name) don't"
+            let message = "a table needs records with named fields, which the format \(format.name) does not have"
             self.reportTable(message, at: call)
             return nil
         }

@@ -1,7 +1,7 @@
 package import FluentSyntax
 
 extension Program {
-    /// Warns of each `:map` and `:reduce` that hands nothing on, whatever it is called with: its job would write nothing.
+    /// The warnings for each `:map` and `:reduce` that can never emit, so that its job would write nothing.
     package var silentFunctions: [Diagnostic] {
         var definitions: [String: Expression] = [:]
         for form in self.forms {
@@ -17,7 +17,7 @@ extension Program {
                     .warning,
                     "never-emits",
                     "this :\(option.name) never emits, so \(consequence)",
-                    help: "call (emit key value) for each result: what the function returns counts for nothing",
+                    help: "call (emit key value) for each result; the return value of the function is ignored",
                     at: option.value.range
                 )
             }
@@ -25,12 +25,14 @@ extension Program {
     }
 
     private static let consequences = [
-        "map": "no record comes out of it", "reduce": "the job writes nothing",
+        "map": "it produces no records", "reduce": "the job writes nothing",
     ]
 }
 
 extension Expression {
-    /// Whether it emits when it is called, or what it was made from does; `definitions` are those of globals.
+    /// Returns whether the expression, or a global that it refers to, may emit.
+    ///
+    /// `definitions` contains the definitions of globals.
     fileprivate func mayEmit(_ definitions: [String: Expression]) -> Bool {
         var seen: Set<String> = []
         var pending = [self]

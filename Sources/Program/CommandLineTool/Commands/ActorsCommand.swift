@@ -3,11 +3,11 @@ import ArgumentParser
 import ControlAPI
 import Engine
 
-/// `weir actors`: which actors a cluster has.
+/// `weir actors`, which lists the actor types of a cluster.
 struct ActorsCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "actors",
-        abstract: "List the types of actors of a cluster, with the numbers of their actors and messages."
+        abstract: "List the actor types of a cluster, with their numbers of actors and messages."
     )
 
     @OptionGroup var watching: WatchOptions
@@ -27,7 +27,7 @@ struct ActorsCommand: ToolCommand {
         var table: String {
             guard !self.types.isEmpty else { return "no program has actors\n" }
             let rows = self.types.map { [$0.program, $0.type, "\($0.actors)", "\($0.letters)", "\($0.deadLetters)"] }
-            return TextTable.text([["PROGRAM", "TYPE", "ACTORS", "WAITING", "NOT TAKEN"]] + rows)
+            return TextTable.text([["PROGRAM", "TYPE", "ACTORS", "WAITING", "DEAD LETTERS"]] + rows)
         }
     }
 
@@ -41,13 +41,13 @@ struct ActorsCommand: ToolCommand {
     }
 }
 
-/// `weir actor TYPE [KEY]`: one of them.
+/// `weir actor TYPE [KEY]`, which shows one actor.
 struct ActorCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "actor",
-        abstract: "Show the state of an actor, its oldest message, and the newest that it didn't take.",
+        abstract: "Show an actor's state, its oldest queued message and its newest dead letters.",
         discussion: """
-            Without a key, those of a type are listed that have keys.
+            If the actor type has keys and no key is given, its actors are listed.
 
               weir actor counter
               weir actor cart ann --program shop.fl
@@ -55,16 +55,16 @@ struct ActorCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "What the program calls the type.")
+    @Argument(help: "The name of the actor type.")
     var type: String
 
-    @Argument(help: "The key of one of many.")
+    @Argument(help: "The key of the actor, if the type has keys.")
     var key: String?
 
-    @Option(help: ArgumentHelp("The name of the program; needed where several have actors.", valueName: "name"))
+    @Option(help: ArgumentHelp("The name of the program. Required if several programs have actors.", valueName: "name"))
     var program: String?
 
-    @Flag(help: "First send the messages again that it didn't take; without a key, those of all of the type.")
+    @Flag(help: "Redeliver the actor's dead letters first. Without a key, this applies to all actors of the type.")
     var sendAgain = false
 
     @OptionGroup var watching: WatchOptions
@@ -74,7 +74,7 @@ struct ActorCommand: ToolCommand {
         if self.sendAgain {
             do throws(ServerProblem) {
                 let count = try self.sendLettersAgain()
-                console.note("sent \(count == 1 ? "1 message" : "\(count) messages") again")
+                console.note("redelivered \(count == 1 ? "1 message" : "\(count) messages")")
             } catch {
                 console.note("error: \(error.message)")
                 return error.status
@@ -95,7 +95,7 @@ struct ActorCommand: ToolCommand {
         }
     }
 
-    /// What the node says of the actor, or of all of its type.
+    /// Fetches the description of the actor, or of all actors of its type.
     private func answer() throws(ServerProblem) -> String {
         let server = ServerOptions(self.options.address)
         let place = "/v1/actors/\(URLText.encoded(self.type))"
@@ -105,7 +105,7 @@ struct ActorCommand: ToolCommand {
             return try server.answer(.get, "\(path)?\(program)", as: AnyAnswer.self).text
         } catch {
             guard error.isMissing else { throw error }
-            // A key may be a number, and a type may have many.
+            // Try again with the key as JSON, since it may be a number, or list the actors of a keyed type.
             let other =
                 self.key.map { "\(place)/\(URLText.encoded($0))?key=json" }
                 ?? "/v1/actors?type=\(URLText.encoded(self.type))"
@@ -116,7 +116,7 @@ struct ActorCommand: ToolCommand {
         }
     }
 
-    /// How many there were.
+    /// Redelivers the dead letters and returns their number.
     private func sendLettersAgain() throws(ServerProblem) -> Int {
         func send(_ key: String?) throws(ServerProblem) -> Int {
             let key = key.map { "key=\(URLText.encoded($0))" }
@@ -127,11 +127,11 @@ struct ActorCommand: ToolCommand {
         }
         guard let key = self.key else { return try send(nil) }
         let count = try send(ActorReport.quoted(key))
-        // A key may be a number. What isn't JSON is none.
+        // The key may be a number, so try it as JSON too. An error only means that it is not valid JSON.
         return count > 0 ? count : (try? send(key)) ?? 0
     }
 
-    /// An object whose parts are read elsewhere.
+    /// A response whose contents are decoded elsewhere.
     private struct AnyAnswer: Decodable {
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
 

@@ -5,18 +5,18 @@ import JobPlan
 import Platform
 import WireFormat
 
-/// `weir check JOB.fl…`: says what is wrong with programs.
+/// `weir check JOB.fl…`, which reports errors and warnings in programs.
 struct CheckCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "check",
-        abstract: "Say what is wrong with a program, without running it.",
+        abstract: "Check a program for errors without running it.",
         discussion: """
-            Prints every error and warning with its place, the line and advice. Exits with 0 if \
-            there is no error, 2 otherwise.
+            Prints every error and warning with its location, the source line and a hint. Exits with 0 if \
+            there are no errors, and with 2 otherwise.
 
-            With --combiner it also calls the combiners that are lambdas with made-up values, and \
-            shows values for which one of them can't stand in for what it combined. Numbers are \
-            compared to nine digits, so that rounding isn't held against it.
+            With --combiner, it also tests lambda combiners with random values, and shows any values for \
+            which combining changes the result. Numbers are compared to nine digits, so that rounding \
+            errors are ignored.
 
               weir check jobs/word-count/job.fl
               weir check jobs/*/job.fl --json
@@ -24,15 +24,15 @@ struct CheckCommand: ToolCommand {
             """
     )
 
-    @Argument(help: "The programs; '-' reads one from standard input.")
+    @Argument(help: "The programs to check. '-' reads one from standard input.")
     var jobs: [String]
 
-    @Flag(help: "Also try the combiners of the jobs.")
+    @Flag(help: "Also test the combiners of the jobs.")
     var combiner = false
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Repeat the made-up values of another run.", valueName: "n")
+        help: ArgumentHelp("The random seed, to reproduce the values of an earlier run.", valueName: "n")
     )
     var seed: UInt64?
 
@@ -40,22 +40,25 @@ struct CheckCommand: ToolCommand {
         name: .customShort("D", allowingJoined: true),
         parsing: .unconditionalSingleValue,
         help: ArgumentHelp(
-            "A parameter of the program, where its jobs are evaluated for --combiner.",
+            "Set a program parameter, which is used when jobs are evaluated for --combiner.",
             valueName: "name=value"
         ),
         transform: ParameterDefinition.parse
     )
     var parameters: [ParameterDefinition] = []
 
-    @Flag(help: "Print one JSON array of all diagnostics; with --combiner an object of both.")
+    @Flag(
+        help: "Print all diagnostics as a JSON array. With --combiner, print an object with the diagnostics and the "
+            + "combiner results."
+    )
     var json = false
 
-    @Flag(help: "Don't say 'ok' of programs without errors.")
+    @Flag(help: "Do not print 'ok' for programs without errors.")
     var quiet = false
 
     func validate() throws {
         guard self.seed == nil || self.combiner else {
-            throw ValidationError("--seed has no effect without --combiner; give both")
+            throw ValidationError("--seed has no effect without --combiner; add --combiner")
         }
         try ParameterDefinition.checkUnique(self.parameters)
     }
@@ -65,7 +68,7 @@ struct CheckCommand: ToolCommand {
         var diagnostics: [JSONValue] = []
         var combiners: [JSONValue] = []
         var read: ProgramParameters? = ProgramParameters(names: [], isComplete: true)
-        // 32 bits are enough for another run each time, and easy to type.
+        // 32 bits are enough to vary between runs, and are easy to type.
         let check = CombinerCheck(parameters: self.parameters, seed: self.seed ?? SystemEntropy().next() >> 32)
         for path in self.jobs {
             do {
@@ -76,7 +79,7 @@ struct CheckCommand: ToolCommand {
                     parameters: self.values
                 )
                 var report = DiagnosticReport(source: source, diagnostics: checked.diagnostics)
-                // What one that doesn't check would read nobody knows.
+                // The parameters of a program with errors are unknown.
                 read = checked.program.flatMap { read?.merged(with: $0.parameters) }
                 if let program = checked.program, !report.hasErrors {
                     let more = Self.refusals(of: program) + [program.submissionProblem(.warning)].compactMap(\.self)
@@ -117,7 +120,8 @@ struct CheckCommand: ToolCommand {
 
     private var defaults: [String: String] { ConnectorDefaults.values(self.values) }
 
-    /// What only the compiler finds: a wrong regular expression, a function that is too large.
+    /// Returns the errors that only the compiler detects, such as an invalid regular expression or a function that is
+    /// too large.
     private static func refusals(of program: Program) -> [Diagnostic] {
         var compiler = ProgramCompiler()
         do {
