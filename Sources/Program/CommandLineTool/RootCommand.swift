@@ -1,7 +1,7 @@
 import ArgumentParser
 import Platform
 
-/// `weir`: its subcommands.
+/// The `weir` command and its subcommands.
 struct RootCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "weir",
@@ -39,10 +39,12 @@ struct RootCommand: ParsableCommand {
         ]
     )
 
-    /// What the subcommands are called.
+    /// The names of all subcommands.
     static var commandNames: [String] { self.names(of: self.configuration.subcommands) }
 
-    /// Those that people use: others are for processes that Weir starts itself.
+    /// The names of the subcommands for users.
+    ///
+    /// The others are for processes that Weir starts itself.
     static var shownCommandNames: [String] {
         self.names(of: self.configuration.subcommands.filter { $0.configuration.shouldDisplay })
     }

@@ -7,22 +7,24 @@ import Platform
 import ProgramRuntime
 import WireFormat
 
-/// One run of a program, from its file to the exit status.
+/// One run of a program, from reading its file to the exit status.
 struct RunSession {
     let console: Console
     let style: RunStyle
     private let makeProgram: MakeProgram
     private let watchesSignals: Bool
 
-    /// Whether the figures of streams are printed for programs while they run.
+    /// Whether stream metrics are printed as JSON while the streams run.
     private let watchesStreams: Bool
     private let memory = PeakMemoryWatch()
     private let start = ContinuousClock.now
 
-    /// Turns a checked program into one that can be run once.
+    /// A function that turns a checked program into one that can be run once.
     typealias MakeProgram = (CheckedFile, RunOptions, any RunObserver) -> RunnableProgram
 
-    /// A session that catches signals, unless it isn't alone: only one of a process can.
+    /// Creates a session.
+    ///
+    /// Only one session in a process can handle signals, so others must set `watchesSignals` to false.
     init(
         console: Console,
         style: RunStyle,
@@ -37,13 +39,16 @@ struct RunSession {
         self.makeProgram = makeProgram
     }
 
+    /// Loads and runs a program.
+    ///
     /// - Parameters:
-    ///   - program: Reads and checks it.
-    ///   - options: Of the run.
-    ///   - streamOptions: What the command line says that only streams heed, as it is written.
-    ///   - start: Starts what the run needs, once the program is known to be right, and says where it is; what it gives
-    ///     lives as long as the run.
-    /// - Returns: How it ended.
+    ///   - program: A function that reads and checks the program.
+    ///   - options: The options of the run.
+    ///   - streamOptions: The names of the given command-line options that apply only to streams.
+    ///   - start: A function that starts the services that the run needs, after the program has been checked, and
+    ///     records
+    ///     their addresses in the options. The objects that it returns are kept alive until the run ends.
+    /// - Returns: The exit status.
     func run(
         program: () throws(CheckedFile.Problem) -> CheckedFile,
         options: RunOptions,
@@ -100,7 +105,7 @@ struct RunSession {
             note: { reporter.stopNote(options.streaming) },
             cancel: program.cancel
         )
-        // Without the watch Ctrl-C ends the process as it ends any other: what is half-written is removed by the next run.
+        // Without the handler, Ctrl-C simply terminates the process, and the next run removes any partial output.
         let watch = self.watchesSignals ? try? TerminationWatch { stop.receive($0) } : nil
         let ticker = RunTicker(
             console: self.console,
@@ -141,7 +146,7 @@ struct RunSession {
         return self.finish(.refused, jobs: [], failure: problems.joined(separator: "\n"), diagnostics: [])
     }
 
-    /// Prints the summary for programs, if that is what was asked for.
+    /// Prints the JSON summary if it was requested, and returns the exit status.
     private func finish(
         _ state: RunReport.State,
         jobs: [JobSummary],
@@ -173,15 +178,17 @@ struct RunSession {
     }
 }
 
-/// A program that runs once.
+/// A program that can be run once.
 struct RunnableProgram {
-    /// Blocks until the program has ended.
+    /// A function that runs the program and blocks until it has ended.
     let run: () -> RunOutcome
 
-    /// May be called from any thread.
+    /// A function that cancels the program.
+    ///
+    /// It may be called from any thread.
     let cancel: @Sendable () -> Void
 
-    /// With the jobs in this process.
+    /// Returns a program whose jobs run in this process.
     static func local(_ file: CheckedFile, options: RunOptions, observer: any RunObserver) -> RunnableProgram {
         let program = LocalProgram(
             file.program,

@@ -4,15 +4,15 @@ import CoreTypes
 import Platform
 import Telemetry
 
-/// The span of `weir run`, for a collector that the environment names.
+/// The trace span of `weir run`, exported to the collector that the environment specifies.
 ///
-/// It ends, and the last spans are sent, when nobody holds this any more.
+/// When this object is released, the span ends and the remaining spans are sent.
 final class RunTracing {
     private let exporter: TraceExporter
     private let span: OpenSpan
     private let recorder: SpanRecorder
 
-    /// - Returns: Nil where no collector is named.
+    /// Starts the span, or returns nil if no collector is configured.
     init?(_ program: String, _ console: Console, isQuiet: Bool) {
         let log: @Sendable (String) -> Void = { if !isQuiet { console.note("warning: \($0)") } }
         guard let exporter = TraceExporter.start(variable: ProcessEnvironment.value, log: log) else { return nil }
@@ -24,7 +24,7 @@ final class RunTracing {
         self.span = self.recorder.begin("weir run", under: parent, ["weir.program": .text(program)])
     }
 
-    /// Where the spans of jobs belong.
+    /// The parent of the jobs' spans.
     var parent: SpanParent { SpanParent(self.span.traceContext, recorder: self.recorder) }
 
     deinit {

@@ -1,7 +1,7 @@
 import JobExecution
 import ProgramRuntime
 
-/// Only passes on what a program says while it is planned.
+/// An observer that ignores jobs and only forwards what a program prints or logs during planning.
 final class SilentObserver: RunObserver {
     private let console: Console
 

@@ -2,14 +2,18 @@ private import Glibc
 import Platform
 import Synchronization
 
-/// What Ctrl-C and SIGTERM do to a run: the first cancels it, the second ends the process.
+/// The handler for Ctrl-C and SIGTERM during a run.
+///
+/// The first signal cancels the run, and the second terminates the process.
 final class StopRequest: Sendable {
     private let console: Console
     private let note: @Sendable () -> String
     private let cancel: @Sendable () -> Void
     private let first = Mutex<TerminationSignal?>(nil)
 
-    /// `note` says what a stop does to what runs.
+    /// Creates a handler.
+    ///
+    /// `note` returns a message that describes the effect of stopping.
     init(
         console: Console,
         note: @escaping @Sendable () -> String = { "cancelling" },
@@ -20,7 +24,7 @@ final class StopRequest: Sendable {
         self.cancel = cancel
     }
 
-    /// The signal by which the run was cancelled.
+    /// The signal that cancelled the run, if any.
     var signal: TerminationSignal? { self.first.withLock { $0 } }
 
     func receive(_ signal: TerminationSignal) {
@@ -30,7 +34,7 @@ final class StopRequest: Sendable {
         }
         guard isFirst else {
             self.console.note("stopped at once; the next run removes what is half-written")
-            // Not exit: other threads are still at work on what it would destroy.
+            // `exit` would destroy state that other threads are still using.
             _exit(signal.exitCode)
         }
         self.console.note("\(self.note()); once more ends at once")

@@ -5,27 +5,27 @@ import ConnectorKit
 import Environment
 import Platform
 
-/// A topic of the development broker, and the file whose lines it gets.
+/// A topic of the development broker, and the file whose lines are loaded into it.
 struct TopicFill: Hashable, Sendable {
     let topic: String
     let path: String
 
-    /// A longer line isn't a record.
+    /// The maximum length of a line, and thus of a record.
     private static let lineBytesLimit = 1 << 20
     private static let chunkBytes = 256 << 10
 
-    /// How long the broker of the same process may take for a chunk.
+    /// The wait between attempts to write a chunk to the in-process broker.
     private static let patienceMilliseconds: Int64 = 100
     private static let patienceLimit = 100
 
-    /// Of `topic=file`.
+    /// Parses `topic=file`.
     static func parse(_ text: String) throws -> TopicFill {
         let parts = text.split(separator: "=", maxSplits: 1)
         guard parts.count == 2 else { throw ValidationError("write a topic and a file, as in clicks=events.jsonl") }
         return TopicFill(topic: String(parts[0]), path: String(parts[1]))
     }
 
-    /// Puts each line into the topic, and answers how many.
+    /// Writes each line of the file to the topic and returns the number of records.
     func perform(_ run: DevelopmentRun) throws(ConnectorError) -> Int64 {
         let wakeup = Wakeup()
         let writer = try run.makeWriter(topic: self.topic) { wakeup.signal() }
@@ -74,7 +74,7 @@ struct TopicFill: Hashable, Sendable {
         block.removeAll()
     }
 
-    /// Tries until it is done; gives up when nothing moves.
+    /// Retries until `isDone` returns true, and fails after a fixed number of attempts.
     private static func wait(
         _ wakeup: Wakeup,
         _ attempt: String,
@@ -98,7 +98,7 @@ struct TopicFill: Hashable, Sendable {
     }
 }
 
-/// Cuts bytes that come in chunks into lines, without their ends.
+/// A splitter that turns chunks of bytes into lines without their line endings.
 struct LineCutter {
     let lineBytesLimit: Int
     private var rest: [UInt8] = []
@@ -107,9 +107,11 @@ struct LineCutter {
         self.lineBytesLimit = lineBytesLimit
     }
 
-    /// Adds the lines that are whole, and where it is the last chunk what is left; empty ones are left out.
+    /// Adds the complete lines to `block`, and also the remainder if this is the last chunk.
     ///
-    /// - Returns: False where a line is too long.
+    /// Empty lines are skipped.
+    ///
+    /// - Returns: False if a line is too long.
     mutating func add(_ chunk: ArraySlice<UInt8>, isLast: Bool, to block: OutputBlock) -> Bool {
         self.rest += chunk
         var start = 0

@@ -6,14 +6,18 @@ internal import KafkaConnector
 internal import StdoutConnector
 internal import Synchronization
 
-/// Every connector of this build: leaving a line out leaves the connector out.
+/// The catalogue of all connectors in this build.
+///
+/// To exclude a connector, remove its entry from the list.
 package struct ConnectorCatalog: ConnectorResolver {
     package static var standard: ConnectorCatalog { ConnectorCatalog(defaults: [:]) }
 
-    /// Those of a program that has this one inside.
+    /// The connectors added by an application that embeds Weir.
     private static let added = Mutex<[any ConnectorFactory]>([])
 
-    /// Offers more connectors to all programs that this process runs: before its first command.
+    /// Makes more connectors available to all programs in this process.
+    ///
+    /// Call it before the first command runs.
     package static func add(_ connectors: [any ConnectorFactory]) {
         let names = self.standard.names + connectors.flatMap(\.names)
         for (name, same) in Dictionary(grouping: names, by: { $0 }) {
@@ -22,7 +26,9 @@ package struct ConnectorCatalog: ConnectorResolver {
         self.added.withLock { $0 += connectors }
     }
 
-    /// The connectors of this build; `defaults` are settings that programs leave out, by names like `kafka.brokers`.
+    /// Creates the catalogue of this build's connectors.
+    ///
+    /// `defaults` supplies the settings that programs omit, under names such as `kafka.brokers`.
     package init(defaults: [String: String], isForSubmittedProgram: Bool = false) {
         let own: [any ConnectorFactory] = [
             FilesConnector(),
@@ -36,29 +42,31 @@ package struct ConnectorCatalog: ConnectorResolver {
 
     private let factories: [any ConnectorFactory]
 
-    /// A catalogue of other connectors, for tests.
+    /// Creates a catalogue of the given connectors, for tests.
     package init(_ factories: [any ConnectorFactory]) {
         self.factories = factories
     }
 
-    /// The constructors that programs may call, sorted.
+    /// The sorted names of the constructors that programs may call.
     package var names: [String] {
         self.factories.flatMap(\.names).sorted()
     }
 
-    /// Keeps jobs from reading standard input, which somebody else has read; `reader` is what messages call them.
+    /// Reserves standard input so that jobs cannot read it.
+    ///
+    /// `reader` names the owner in error messages.
     package static func takeStandardInput(for reader: String) throws(ConnectorError) {
         try StandardInput.take(for: reader)
     }
 
-    /// What each of them may be called with.
+    /// The declarations of the arguments that each connector accepts.
     package var declarations: [ConnectorDeclaration] {
         self.factories.flatMap(\.declarations)
     }
 
-    /// Makes the source that a program wrote.
+    /// Creates the source that a program specifies.
     ///
-    /// - Throws: No connector has that name, it is only a sink, or a setting is wrong.
+    /// - Throws: An error if no connector has that name, the connector is only a sink, or a setting is invalid.
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> any Source {
         for factory in try self.factories(of: call, as: "source") {
             if let source = try factory.makeSource(call) { return source }
@@ -66,9 +74,9 @@ package struct ConnectorCatalog: ConnectorResolver {
         throw call.error("it is a sink, and can't be read")
     }
 
-    /// Makes the sink that a program wrote.
+    /// Creates the sink that a program specifies.
     ///
-    /// - Throws: No connector has that name, it is only a source, or a setting is wrong.
+    /// - Throws: An error if no connector has that name, the connector is only a source, or a setting is invalid.
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         for factory in try self.factories(of: call, as: "sink") {
             if let sink = try factory.makeSink(call) { return sink }
@@ -76,9 +84,9 @@ package struct ConnectorCatalog: ConnectorResolver {
         throw call.error("it is a source, and can't be written")
     }
 
-    /// Makes the sink that a program wrote for a stream.
+    /// Creates the sink that a program specifies for a stream.
     ///
-    /// - Throws: As ``makeSink(_:)``, or no stream can write there.
+    /// - Throws: The errors of ``makeSink(_:)``, or an error if the sink does not support streams.
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> any StreamSink {
         for factory in try self.factories(of: call, as: "sink") {
             if let sink = try factory.makeStreamSink(call) { return sink }

@@ -1,31 +1,35 @@
 package import ConnectorKit
 internal import KafkaConnector
 
-/// A development broker for the length of a run, and what fills its topics.
+/// A development broker that lasts for one run, with writers to fill its topics.
 ///
 /// Isolation: one thread.
 package final class DevelopmentRun {
     private let broker: DevelopmentBroker
     private let catalog: ConnectorCatalog
 
-    /// Settings that make programs use it where they name no brokers themselves.
+    /// The settings that make programs use this broker unless they specify their own.
     package let defaults: [String: String]
 
-    /// Starts a broker with these topics; others are made when they are first used.
+    /// Starts a broker with the given topics.
+    ///
+    /// Other topics are created on first use.
     package init(topics: [String]) throws(ConnectorError) {
         let broker = try DevelopmentBroker(topics: topics)
         self.broker = broker
-        // Without it the broker lets a reader wait for half a second before it says that there is nothing.
+        // Without the second setting, the broker delays an empty fetch response by half a second.
         self.defaults = ["kafka.brokers": broker.brokers, "kafka.fetch.wait.max.ms": "10"]
         self.catalog = ConnectorCatalog(defaults: ["kafka.brokers": broker.brokers])
     }
 
     package var brokers: String { self.broker.brokers }
 
-    /// What a topic may be filled with.
+    /// The maximum number of bytes that a topic can be filled with.
     package static var topicBytesLimit: Int64 { DevelopmentBroker.topicBytesLimit }
 
-    /// A writer of records into a topic; `wake` is called when a full one may have room again.
+    /// Creates a writer for a topic.
+    ///
+    /// `wake` is called when a full writer may have capacity again.
     package func makeWriter(
         topic: String,
         wake: @escaping @Sendable () -> Void

@@ -3,12 +3,16 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 
-/// Refuses what a page of another site asks for in somebody's browser, which may reach a node that the site can't.
+/// Middleware that rejects cross-site requests.
+///
+/// A user's browser may be able to reach a node that the other site cannot.
 struct OriginMiddleware: RouterMiddleware {
-    /// Names by which people reach the node, each perhaps with a port.
+    /// The host names by which users reach the node, each with an optional port.
     let hosts: [String]
 
-    /// Whether everybody may ask who reaches the node: then no other name may stand for it, as a site's name may come to mean this
+    /// Whether the node requires no token.
+    ///
+    /// In that case unknown host names are rejected to prevent DNS rebinding, in which a site's name is pointed at this
     /// machine while its page is open.
     let isOpen: Bool
 
@@ -35,7 +39,7 @@ struct OriginMiddleware: RouterMiddleware {
     }
 
     private func isTrusted(_ origin: String, _ request: Request) -> Bool {
-        // A browser says so itself, whatever a proxy makes of the host.
+        // The browser sets this header itself, so it is valid even if a proxy rewrites the host.
         if let site = HTTPField.Name("Sec-Fetch-Site"), request.headers[site] == "same-origin" { return true }
         guard let authority = origin.split(separator: "/", maxSplits: 2, omittingEmptySubsequences: true).last else {
             return false
@@ -43,14 +47,14 @@ struct OriginMiddleware: RouterMiddleware {
         return String(authority) == request.head.authority || self.hosts.contains(String(authority))
     }
 
-    /// Whether a host, with its port, is an address or a name of this node.
+    /// Returns whether a host, with an optional port, is an IP address or a name of this node.
     func isOwn(_ authority: String) -> Bool {
         let name = Self.name(of: authority)
         return name == "localhost" || (try? SocketAddress(ipAddress: name, port: 0)) != nil
             || self.hosts.contains { Self.name(of: $0) == name }
     }
 
-    /// Without the port.
+    /// Returns the host name without the port.
     private static func name(of authority: String) -> String {
         let name =
             authority.hasPrefix("[") ? authority.dropFirst().prefix { $0 != "]" } : authority.prefix { $0 != ":" }
@@ -58,11 +62,12 @@ struct OriginMiddleware: RouterMiddleware {
     }
 }
 
-/// Lets nobody in without a token, but for those who ask whether the node is well, and for the dashboard, which asks for one.
+/// Middleware that requires a token for all requests except health checks and the dashboard page, which prompts for
+/// one.
 struct AccessMiddleware: RouterMiddleware {
     let tokens: AccessTokens
 
-    /// Returns the name of the program that a job runs, or nil if there is no such job.
+    /// A function that returns the name of the program that a job runs, or nil if there is no such job.
     let programOfJob: @Sendable (UInt64) async throws -> String?
 
     private static let open = ["/healthz", "/readyz"] + DashboardRoutes.paths
@@ -87,7 +92,7 @@ struct AccessMiddleware: RouterMiddleware {
             )
         }
         context.caller.grant = grant
-        // Without a route the answer is 404.
+        // If no route matches, the response is 404.
         if let route = context.endpointPath {
             try await self.authorize(request, context, RoutePermission(request.method, route: route), for: grant)
         }
@@ -130,7 +135,9 @@ struct AccessMiddleware: RouterMiddleware {
         Self.token(in: authorization).flatMap { self.tokens.grant(of: $0) }
     }
 
-    /// The name of the scheme may be written in any case (RFC 9110 §11.1).
+    /// Returns the token in an `Authorization` header.
+    ///
+    /// The scheme name is case-insensitive (RFC 9110 §11.1).
     private static func token(in authorization: String) -> String? {
         guard authorization.prefix(self.scheme.count).lowercased() == self.scheme else { return nil }
         return String(authorization.dropFirst(self.scheme.count).drop { $0 == " " })
@@ -138,7 +145,7 @@ struct AccessMiddleware: RouterMiddleware {
 }
 
 extension Problem {
-    /// The token is valid but lacks a right (RFC 6750 §3.1).
+    /// Returns the error for a token that is valid but lacks a permission (RFC 6750 §3.1).
     static func insufficientScope(_ detail: String) -> Problem {
         Problem(.forbidden, detail, headers: [.wwwAuthenticate: #"Bearer realm="weir", error="insufficient_scope""#])
     }

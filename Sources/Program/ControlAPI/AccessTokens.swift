@@ -4,7 +4,7 @@ import NIOPosix
 import Platform
 import Synchronization
 
-/// The tokens that a node accepts, which follow the changes of their file.
+/// The tokens that a node accepts, reloaded whenever their file changes.
 ///
 /// Isolation: any thread.
 final class AccessTokens: Sendable {
@@ -14,7 +14,7 @@ final class AccessTokens: Sendable {
 
     private static let pollInterval = Duration.milliseconds(500)
 
-    /// - Throws: The file cannot be read, has an invalid line, or has no token.
+    /// Reads the tokens, and throws if the file cannot be read, has an invalid line, or contains no token.
     init(reading path: String) throws(ControlAccessError) {
         let refusal = { ControlAccessError(reason: "can't take tokens from '\(path)': \($0 as String)") }
         switch Self.read(path) {
@@ -30,7 +30,7 @@ final class AccessTokens: Sendable {
 
     var warnings: [String] { self.list.withLock { $0.warnings }.map { "\(self.path), \($0)" } }
 
-    /// Returns nil for an unknown token.
+    /// Returns the rights of a token, or nil if the token is unknown.
     func grant(of token: String) -> TokenGrant? { self.list.withLock { $0 }[token] }
 
     /// Reloads the file whenever it changes, until the task is cancelled.

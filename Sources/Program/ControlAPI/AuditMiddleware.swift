@@ -4,7 +4,7 @@ import Hummingbird
 import Platform
 import Synchronization
 
-/// Notes who changed something about jobs and nodes, and who was refused.
+/// Middleware that logs changes to jobs and nodes, and rejected requests, with their sender.
 struct AuditMiddleware: RouterMiddleware {
     let log: AuditLog
 
@@ -21,7 +21,7 @@ struct AuditMiddleware: RouterMiddleware {
         do {
             let response = try await next(request, context)
             let isRead = [.get, .head, .options].contains(request.method)
-            // Clients write them as often as they like.
+            // Writes to the store are too frequent to log.
             let isOfData = Self.dataPaths.contains { request.uri.path.hasPrefix($0) }
             if !isRead, !isOfData, response.status.kind == .successful {
                 let place = response.headers[.location].map { ", \($0)" } ?? ""
@@ -41,7 +41,7 @@ struct AuditMiddleware: RouterMiddleware {
     }
 }
 
-/// Lines of a node's log that say who did what: of each kind a few at once, and then one now and then.
+/// The audit lines of a node's log, rate-limited separately for each kind.
 final class AuditLog: Sendable {
     enum Kind {
         case change
@@ -73,7 +73,8 @@ final class AuditLog: Sendable {
         self.log(omitted == 0 ? line : "\(line) (and \(omitted) more before, of which nothing was said)")
     }
 
-    /// What somebody else has chosen, as part of a line: without characters that end it or that a terminal obeys.
+    /// Truncates untrusted text and escapes newlines, control characters and non-ASCII characters for use in a log
+    /// line.
     static func plain(_ text: String) -> String {
         var plain = ""
         for scalar in text.unicodeScalars.prefix(self.textLimit) {
@@ -84,7 +85,9 @@ final class AuditLog: Sendable {
     }
 }
 
-/// How many lines may be written: `count` at once, and one more after each `interval`.
+/// A token bucket for log lines.
+///
+/// It allows a burst of `count` lines, and then one line per `interval`.
 struct LineBudget {
     private let count: Int
     private let interval: Duration
@@ -98,9 +101,9 @@ struct LineBudget {
         self.left = count
     }
 
-    /// Asks for one line.
+    /// Requests permission to write one line.
     ///
-    /// - Returns: How many were left out before it; nil where this one is, too.
+    /// - Returns: The number of lines suppressed before this one, or nil if this line is suppressed too.
     mutating func take(at now: Duration) -> Int? {
         let filledAt = self.filledAt ?? now
         let earned = Int((now - filledAt) / self.interval)

@@ -4,19 +4,19 @@ import HummingbirdCore
 import NIOCore
 import SecureChannels
 
-/// Who may use the HTTP interface of a node, and how it is secured.
+/// The authentication and TLS settings of a node's HTTP API.
 package struct ControlAccess: Sendable {
-    /// PEM files with the certificate chain and the private key of the server; nil: HTTP without TLS.
+    /// The PEM files with the server's certificate chain and private key, or nil for HTTP without TLS.
     package var certificate: (chain: String, key: String)?
 
-    /// Those that may come as `Authorization: Bearer …`; nil: everybody may do everything.
+    /// The tokens accepted in `Authorization: Bearer …`, or nil if all requests are allowed.
     private(set) var tokens: AccessTokens?
     private var tokensPath: String?
 
-    /// Names by which people reach it beside that where it listens, each perhaps with a port: that of a proxy, for example.
+    /// Additional host names by which users reach the node, such as that of a proxy, each with an optional port.
     package var hosts: [String] = []
 
-    /// Takes what was changed by whom, and who was refused.
+    /// A function that receives the audit lines about changes and rejected requests.
     package var log: @Sendable (String) -> Void = { _ in }
 
     package init() {}
@@ -27,7 +27,7 @@ package struct ControlAccess: Sendable {
         self.tokensPath = path
     }
 
-    /// What whoever starts the node should mend: files with secrets that everybody on this machine can read.
+    /// Warnings for the operator, such as files with secrets that every user of this machine can read.
     package var warnings: [String] {
         [self.certificate?.key, self.tokensPath].compactMap(\.self).filter { Self.isOpen($0) }.map { path in
             "everybody on this machine can read the secrets in '\(path)': take that from others, with chmod o= '\(path)'"
@@ -35,16 +35,18 @@ package struct ControlAccess: Sendable {
     }
 
     private static func isOpen(_ path: String) -> Bool {
-        // What can't be read is said elsewhere.
+        // An unreadable file is reported elsewhere.
         let attributes = try? FileManager.default.attributesOfItem(atPath: path)
         return (attributes?[.posixPermissions] as? Int).map { $0 & 0o004 != 0 } ?? false
     }
 
-    /// How connections are taken; `keys` serves plain requests for keys of maps.
+    /// Creates the builder that sets up connections.
+    ///
+    /// `keys` serves simple requests for map keys.
     func makeServer(_ connections: OpenConnections, keys: KeyService) throws(ControlAccessError) -> HTTPServerBuilder {
         let tls = try self.makeTLSContext()
         return HTTPServerBuilder { responder in
-            // What is idle is known to who sees all requests.
+            // Idle connections are timed out by the handler that sees all requests.
             let channel = HTTP1Channel(responder: responder, configuration: .init(idleTimeout: nil))
             return ServedChannel(ReceivingChannel(base: channel, keys: keys, tls: tls), in: connections)
         }

@@ -3,18 +3,18 @@ import Hummingbird
 import NIOCore
 import Synchronization
 
-/// Who sent a request, as far as the node has found out.
+/// The sender of a request, as far as the node has authenticated it.
 final class Caller: Sendable {
     private let known = Mutex<TokenGrant?>(nil)
 
-    /// The rights of the request's token; nil if the node has no tokens.
+    /// The rights of the request's token, or nil if the node has no tokens.
     var grant: TokenGrant? {
         get { self.known.withLock { $0 } }
         set { self.known.withLock { $0 = newValue } }
     }
 }
 
-/// What is known of a request beside itself.
+/// The context of a request: its connection and its sender.
 struct ControlContext: RequestContext {
     var coreContext: CoreRequestContextStorage
     let caller = Caller()
@@ -25,23 +25,27 @@ struct ControlContext: RequestContext {
         self.channel = source.channel
     }
 
-    /// From where it came: of a proxy, where one is before the node.
+    /// The remote IP address.
+    ///
+    /// If a proxy is in front of the node, this is the proxy's address.
     var address: String { self.channel.remoteAddress?.ipAddress ?? "somewhere" }
 
-    /// The program that the token is limited to, or else the one in the query.
+    /// Returns the program that the token is limited to, or else the one in the query.
     func program(namedIn request: Request) -> String? {
         self.caller.grant?.program ?? request.uri.queryParameters.get("program")
     }
 
     func hasAccess(to program: Substring) -> Bool { self.caller.grant?.program.map { $0 == program } ?? true }
 
-    /// - Throws: The token is limited to another program.
+    /// Throws if the token is limited to another program.
     func checkAccess(to program: Substring) throws(Problem) {
         guard !self.hasAccess(to: program), let own = self.caller.grant?.program else { return }
         throw .insufficientScope("this token is limited to the program \(own), and the request is for another program")
     }
 
-    /// Whether whoever sent it still listens; in a test without a connection, always.
+    /// Returns an object that reports whether the client is still connected.
+    ///
+    /// In a test without a connection, it always is.
     func presence() async -> ClientPresence {
         let channel = self.channel
         let known = try? await channel.eventLoop.submit {

@@ -11,9 +11,9 @@ import NIOCore
 package import ProgramRuntime
 package import Telemetry
 
-/// The HTTP interface of a node.
+/// The HTTP API of a node.
 ///
-/// | route | |
+/// | Route | Implementation |
 /// | --- | --- |
 /// | `/v1/raft/GROUP/KEY` | ``KeyValueRoutes`` |
 /// | `/v1/maps/NAME/KEY`, `/v1/queues/NAME`, `/v1/transactions` | ``MapRoutes``, ``QueueRoutes``, ``TransactionRoutes`` |
@@ -24,7 +24,7 @@ package import Telemetry
 /// | `/v1/jobs/ID/program`, `/v1/jobs/ID/history`, `/v1/load` | ``FigureRoutes`` |
 /// | `/` | ``DashboardRoutes`` |
 ///
-/// `openapi.json` describes them all; `ControlAPITests` holds it against the server.
+/// `openapi.json` describes all routes, and `ControlAPITests` compares it with the server.
 ///
 /// Errors are problem documents (RFC 9457).
 package struct ControlServer: Sendable {
@@ -37,7 +37,7 @@ package struct ControlServer: Sendable {
     private let traces: NodeTraces
     private let connections = OpenConnections()
 
-    /// The `Server` of its answers.
+    /// The value of the `Server` response header.
     static let name = "weir"
 
     package init(
@@ -58,13 +58,17 @@ package struct ControlServer: Sendable {
         self.address = address
     }
 
-    /// Takes no more connections, and has ``run(onRunning:)`` return when what was asked is answered.
+    /// Stops accepting connections.
+    ///
+    /// ``run(onRunning:)`` returns once all pending requests have completed.
     package func close() { self.connections.close() }
 
-    /// Ends all connections at once.
+    /// Closes all connections immediately.
     package func abort() { self.connections.abort() }
 
-    /// Serves until it is closed or the task is cancelled; `onRunning` gets the address at which it does.
+    /// Serves until the server is closed or the task is cancelled.
+    ///
+    /// `onRunning` receives the listening address.
     package func run(onRunning: @escaping @Sendable (NodeAddress) async -> Void) async throws {
         let router = Router(context: ControlContext.self, options: .autoGenerateHeadEndpoints)
         router.add(middleware: ProblemMiddleware())
@@ -115,7 +119,7 @@ package struct ControlServer: Sendable {
             async let _ = self.access.tokens?.follow(log: self.access.log)
             try await application.run()
         } catch {
-            // Where it was closed, its end is what was asked for.
+            // An error is expected if the server was closed on purpose.
             guard connections.isClosing else {
                 connections.abort()
                 throw error
@@ -129,11 +133,11 @@ package struct ControlServer: Sendable {
 extension Router {
     private static var methods: [HTTPRequest.Method] { [.get, .post, .put, .delete, .patch, .options] }
 
-    /// Lets each path that has been added say which methods it takes, where it is asked with another.
+    /// Makes each registered path reject other methods with a response that lists the allowed ones.
     fileprivate func refuseOtherMethods() {
         for (_, routes) in Dictionary(grouping: self.routes, by: { "\($0.path)" }) {
             let known = routes.map(\.method)
-            // Those who may GET may also ask for the head alone.
+            // A path that allows GET also allows HEAD.
             let names = (known + (known.contains(.get) ? [.head] : [])).map(\.rawValue).sorted()
             let allowed = names.joined(separator: ", ")
             for method in Self.methods where !known.contains(method) {

@@ -1,7 +1,7 @@
 import HTTPTypes
 import Hummingbird
 
-/// The dashboard: a page that asks the other routes.
+/// The routes that serve the dashboard, a web page that gets its data from the other routes.
 struct DashboardRoutes {
     private struct File {
         let path: String
@@ -30,10 +30,12 @@ struct DashboardRoutes {
         ]
     }
 
-    /// What anybody may read: the page asks for a token when it needs one.
+    /// The paths that need no token.
+    ///
+    /// The page prompts for a token when it needs one.
     static var paths: [String] { Self.files.map(\.path) + [Self.iconPath] }
 
-    /// Browsers ask for it without being told to.
+    /// The path of the icon, which browsers request automatically.
     private static let iconPath = "/favicon.ico"
 
     func add(to router: Router<ControlContext>) {
@@ -41,7 +43,7 @@ struct DashboardRoutes {
             let body = ByteBuffer(bytes: file.bytes)
             let headers: HTTPFields = [
                 .contentType: file.type,
-                // Nothing runs on the page that this server didn't send.
+                // The page may run only scripts from this server.
                 .contentSecurityPolicy: "default-src 'self'; frame-ancestors 'none'; base-uri 'none'",
                 .cacheControl: "no-cache",
                 .xContentTypeOptions: "nosniff",

@@ -5,12 +5,12 @@ import Hummingbird
 import RaftKV
 import NIOCore
 
-/// What a client is told of a key, whichever way its request came.
+/// The response to a request for a key, shared by the router and the fast path.
 struct KeyAnswer {
     let status: HTTPResponse.Status
     let type: String
 
-    /// The `ETag`; nil for an error.
+    /// The version for the `ETag` header, or nil for an error.
     let version: UInt64?
     let body: ByteBuffer
 
@@ -21,13 +21,13 @@ struct KeyAnswer {
         self.body = body
     }
 
-    /// To a request for the value.
+    /// Creates the response to a read of a value.
     init(_ item: KeyValueStore.Item) {
         let body = ByteBuffer(bytes: item.value)
         self.init(status: .ok, type: "application/octet-stream", version: item.version, body: body)
     }
 
-    /// To a change, of which the store has answered this.
+    /// Creates the response to a write from the store's encoded result.
     init(toChange result: [UInt8]) throws(Problem) {
         switch KeyValueOutcome(result) {
         case .done(let version):
@@ -50,7 +50,7 @@ struct KeyAnswer {
         }
     }
 
-    /// To a request for an entry of a map of programs.
+    /// Creates the response to a read of an entry in a program's map.
     init(_ row: DataStore.Row) {
         self.init(
             status: .ok,
@@ -60,7 +60,7 @@ struct KeyAnswer {
         )
     }
 
-    /// To a change of one, of which the data have answered this.
+    /// Creates the response to a write of a map entry from the store's encoded result.
     init(toEntryChange result: [UInt8]) throws(Problem) {
         guard case .done(let version, _)? = DataOutcome(result) else {
             throw DataOutcome(result).map { Problem($0) } ?? .otherVersions
@@ -81,7 +81,9 @@ struct KeyAnswer {
 }
 
 extension Problem {
-    /// The condition of a request doesn't hold; the version is 0 where there is no such key.
+    /// Returns the error for a failed precondition.
+    ///
+    /// The version is 0 if the key does not exist.
     static func otherVersion(_ version: UInt64) -> Problem {
         let state = version == 0 ? "there is no such key" : "its version is \(version)"
         return Problem(.preconditionFailed, "can't do it with the key: the condition doesn't hold; \(state)")

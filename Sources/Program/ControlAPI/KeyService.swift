@@ -9,20 +9,22 @@ import RaftKV
 import NIOHTTP1
 import Synchronization
 
-/// What answers plain requests for keys: the groups of a node, for those who may ask it.
+/// The backend of the fast path for key requests: the node's Raft groups and its access checks.
 struct KeyService: Sendable {
     typealias Answer = Result<[UInt8], ClusterError>
 
     let maps: KnownMaps
 
-    /// Has a request carried out by the leader of a group; the answer comes once, on any thread.
+    /// A function that sends a request to the leader of a group.
+    ///
+    /// It calls its callback once, on any thread.
     let call: @Sendable (GroupRequest, _ group: String, _ give: @escaping @Sendable (Answer) -> Void) -> Void
     let origins: OriginMiddleware
 
-    /// Nil where everybody may ask.
+    /// The token check, or nil if the node requires no token.
     let access: AccessMiddleware?
 
-    /// Whether the middlewares would let a request through that no page sent.
+    /// Returns whether the middleware would accept a request that has no `Origin` header.
     fileprivate func admits(host: String?, authorization: String?, isChange: Bool) -> Bool {
         guard let access else { return host.map { self.origins.isOwn($0) } ?? false }
         return authorization.flatMap { access.grant(of: $0) }?.allowsSharedData(isChange ? .write : .read) ?? false
@@ -47,7 +49,9 @@ extension KeyService {
     }
 }
 
-/// The groups that the routes have found to be maps, or to have those of programs: a group stays for ever, and stays what it is.
+/// A cache of the groups that are known to be maps or to hold the maps of programs.
+///
+/// Groups are never removed and never change their kind.
 final class KnownMaps: Sendable {
     private let names: Mutex<Set<String>>
 
@@ -55,7 +59,7 @@ final class KnownMaps: Sendable {
 
     func contains(_ group: String) -> Bool { self.names.withLock { $0.contains(group) } }
 
-    /// Notes a group that somebody asks for, if it is a map.
+    /// Adds a requested group to the cache if it is a map.
     func note(_ group: String, of node: ClusterNode) async {
         guard !self.contains(group),
             await node.directory.groups[group]?.service == ServiceKind.raftKV.name
@@ -66,22 +70,26 @@ final class KnownMaps: Sendable {
     func add(_ group: String) { self.names.withLock { _ = $0.insert(group) } }
 }
 
-/// A request that reads or sets a key, and says nothing else.
+/// A request that only reads or sets a key, without conditions or options.
 struct PlainKeyRequest {
     private enum Target {
         case value(KeyValueRoutes.Place)
-        /// Of a map of programs.
+        /// An entry in a program's map.
         case entry(DataKey)
     }
 
     private let target: Target
     private let isChange: Bool
 
-    /// Of a value that is set; the routes take longer ones.
+    /// The maximum size of a value on the fast path.
+    ///
+    /// The router handles larger values.
     private static let bodyBytesLimit = 64 << 10
 
-    /// Nil for what the routes must look at: a condition, a query, a header that isn't known here, a group that isn't a map yet,
-    /// or whatever is refused.
+    /// Returns nil if the router must handle the request.
+    ///
+    /// That is the case for a condition, a query, an unknown header, a group that is not yet known as a map, and any
+    /// request that would be rejected.
     init?(_ head: HTTPRequestHead, of service: KeyService) {
         guard head.version == .http1_1, head.method == .PUT || head.method == .GET,
             Self.isPlain(path: head.uri), let target = Self.target(of: head.uri, service.maps),
@@ -91,7 +99,9 @@ struct PlainKeyRequest {
         self.isChange = head.method == .PUT
     }
 
-    /// The router ignores trailing slashes when it chooses a route, and converts bytes outside ASCII.
+    /// Returns whether a path needs no normalisation.
+    ///
+    /// The router ignores trailing slashes and converts non-ASCII bytes.
     private static func isPlain(path: String) -> Bool {
         path.utf8.last != UInt8(ascii: "/")
             && !path.utf8.contains { $0 == UInt8(ascii: "?") || $0 == UInt8(ascii: "#") || $0 >= 0x80 }
@@ -109,7 +119,7 @@ struct PlainKeyRequest {
         return DataKey(map: place.name, key).map { .entry($0) }
     }
 
-    /// Who is asked.
+    /// The name of the group that handles the request.
     var group: String {
         switch self.target {
         case .value(let place): place.group
@@ -134,7 +144,9 @@ struct PlainKeyRequest {
         return service.admits(host: host, authorization: authorization, isChange: head.method == .PUT)
     }
 
-    /// What the group is asked; `value` is the body.
+    /// Returns the request for the group.
+    ///
+    /// `value` is the HTTP body.
     func message(_ value: [UInt8]) throws -> GroupRequest {
         switch self.target {
         case .value(let place) where self.isChange:
@@ -148,7 +160,7 @@ struct PlainKeyRequest {
         }
     }
 
-    /// What the client is told: the same as the routes say.
+    /// Returns the response for the client, which is the same as the router's would be.
     func answer(_ result: KeyService.Answer) throws -> KeyAnswer {
         do {
             let bytes = try result.get()

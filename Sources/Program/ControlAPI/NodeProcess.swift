@@ -7,10 +7,10 @@ package import ProgramRuntime
 import Synchronization
 import Telemetry
 
-/// Runs a node with its HTTP interface, for a caller that isn't asynchronous.
+/// A synchronous wrapper that runs a node and its HTTP API.
 ///
 /// ## Order of calls
-/// `wait` once, from the thread that may block; `stop` from any thread.
+/// Call `wait` once, from a thread that may block. `stop` may be called from any thread.
 package final class NodeProcess: Sendable {
     private struct State {
         var task: Task<Void, Never>?
@@ -27,13 +27,17 @@ package final class NodeProcess: Sendable {
     private let services: HostedServices
     private let wakeup = Wakeup()
 
-    /// Rings once, when it is over.
+    /// A signal that is raised once, when the node has stopped.
     private let endBell = Wakeup()
 
-    /// For so long answers may take once the node ends: longer than most, and whoever waits for a job asks another node.
+    /// The grace period for pending requests at shutdown.
+    ///
+    /// It is enough for most requests, and a client that waits for a job retries on another node.
     private static let answerMilliseconds: Int64 = 3_000
 
-    /// Begins; `ready` gets the line that says so.
+    /// Starts the node.
+    ///
+    /// `ready` receives the line that reports that the node is ready.
     package init(
         configuration: ClusterConfiguration,
         runtime: RuntimeConfiguration,
@@ -89,7 +93,7 @@ package final class NodeProcess: Sendable {
                 }
             }
         } catch is CancellationError {
-            // It was asked to stop.
+            // Cancellation is a requested stop, not an error.
         } catch let error as ControlAccessError {
             self.fail("\(error)")
         } catch {
@@ -105,18 +109,22 @@ package final class NodeProcess: Sendable {
         task?.cancel()
     }
 
-    /// Asks it to end; what ends it in order is ``wait()``.
+    /// Requests a stop.
+    ///
+    /// ``wait()`` performs the orderly shutdown.
     package func stop() {
         let task = self.state.withLock { state in
             state.isStopping = true
-            // One that doesn't serve yet has nothing to end in order.
+            // A node that is not serving yet needs no orderly shutdown.
             return state.isServing ? nil : state.task
         }
         task?.cancel()
         self.wakeup.signal()
     }
 
-    /// Returns when the node has stopped, with what made it stop if nobody asked for that.
+    /// Waits until the node has stopped.
+    ///
+    /// Returns the cause if the stop was not requested.
     package func wait() -> String? {
         while !self.state.withLock({ $0.isOver || $0.isStopping }) { self.wakeup.wait() }
         // The services stop first, so other nodes take over their work while this one still serves requests.

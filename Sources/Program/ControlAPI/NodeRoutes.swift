@@ -3,7 +3,7 @@ import Hummingbird
 import ServingCore
 import ServingService
 
-/// How a node and its cluster are.
+/// The routes that report the status of a node and its cluster.
 struct NodeRoutes {
     let node: ClusterNode
 

@@ -3,7 +3,7 @@ import Logging
 import NIOCore
 import Synchronization
 
-/// The connections that an HTTP server has accepted, so that it ends without dropping one that it hasn't served.
+/// The connections that an HTTP server has accepted, tracked so that shutdown does not drop an unserved one.
 final class OpenConnections: Sendable {
     private struct State {
         var listener: (any Channel)?
@@ -14,12 +14,12 @@ final class OpenConnections: Sendable {
 
     private let state = Mutex(State())
 
-    /// Who has just connected may ask for so long after the server was asked to end.
+    /// The time that a new connection has to send its request after shutdown starts.
     private static let requestTime = TimeAmount.milliseconds(250)
 
     var isClosing: Bool { self.state.withLock { $0.isClosing } }
 
-    /// Notes where connections come in.
+    /// Records the listening channel.
     func listen(on channel: any Channel) {
         let isClosing = self.state.withLock { state in
             state.listener = channel
@@ -38,7 +38,7 @@ final class OpenConnections: Sendable {
         if isAborted { channel.close(promise: nil) }
     }
 
-    /// Lets nobody else connect, and ends each connection behind the answer to what was asked on it.
+    /// Stops accepting connections, and closes each connection after the response to its pending request.
     func close() {
         let listener = self.state.withLock { state in
             state.isClosing = true
@@ -55,24 +55,24 @@ final class OpenConnections: Sendable {
         }
     }
 
-    /// Ends all connections, whatever is on its way.
+    /// Closes all connections, even if requests are in progress.
     func abort() {
         self.state.withLock { $0.isAborted = true }
         for channel in self.channels { channel.close(promise: nil) }
     }
 
-    /// Returns when all connections have ended.
+    /// Waits until all connections have closed.
     func waitForEnd() async {
-        while let channel = self.channels.first { try? await channel.closeFuture.get() }  // it never fails
+        while let channel = self.channels.first { try? await channel.closeFuture.get() }  // The close future never fails.
     }
 
     private var channels: [any Channel] { self.state.withLock { Array($0.open.values) } }
 }
 
-/// Connections that are served even where the server lets go of them.
+/// A channel whose connections are served even if the server drops them.
 ///
-/// One that stops forgets those that it accepted at that moment, and such a connection must be read to its end: NIO ends the
-/// process otherwise.
+/// A stopping server discards the connections that it has just accepted. Such a connection must still be read to its
+/// end, or NIO terminates the process.
 struct ServedChannel<Base: ServerChildChannel>: ServerChildChannel {
     private let base: Base
     private let connections: OpenConnections
@@ -93,7 +93,7 @@ struct ServedChannel<Base: ServerChildChannel>: ServerChildChannel {
     func handle(value: AcceptedConnection, logger: Logger) async { await value.serve() }
 }
 
-/// One that is served once: by whoever takes it, or when nobody has.
+/// A connection that is served exactly once: by the server, or on deinitialisation if the server never served it.
 final class AcceptedConnection: ServerChildChannelValue {
     let channel: any Channel
     private let service: Mutex<(@Sendable () async -> Void)?>
@@ -105,7 +105,7 @@ final class AcceptedConnection: ServerChildChannelValue {
 
     deinit {
         guard let service = self.service.withLock({ $0.take() }) else { return }
-        // Whoever waits for its connection waits for this.
+        // The task is not awaited directly, but shutdown waits for its connection to close.
         Task { await service() }
     }
 

@@ -5,10 +5,12 @@ import NIOCore
 import NIOHTTP1
 import ServingService
 
-/// Answers plain requests for keys on the event loop of their connection; all others go on to the router.
+/// The fast path that serves simple key requests on their connection's event loop.
 ///
-/// Clients send them by the ten thousand, and tasks, middlewares and routes would take more time than the log
-/// (`docs/decisions/0073-plain-requests-for-keys-pass-by-the-router.md`).
+/// All other requests go to the router.
+///
+/// Clients send tens of thousands of these requests, and tasks, middleware and routing would take more time than the
+/// log (`docs/decisions/0073-plain-requests-for-keys-pass-by-the-router.md`).
 final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
@@ -38,7 +40,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
 
     private let service: KeyService
 
-    /// Requests that the router has, and hasn't answered.
+    /// The number of requests that were passed to the router and have no response yet.
     private var routedCount = 0
     private var phase = Phase.idle
     private var body = ByteBuffer()
@@ -47,7 +49,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     private var queue = CircularBuffer<Input>()
     private var isReadHeld = false
 
-    /// The `Date` of answers in this second.
+    /// The cached `Date` header for the current second.
     private var date = (second: Int64.min, text: "")
 
     init(_ service: KeyService) { self.service = service }
@@ -111,7 +113,8 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelRead(self.wrapInboundOut(.head(head)))
     }
 
-    /// The router decides what an error, a shutdown or the end of the input does to an incomplete request.
+    /// Passes an incomplete request to the router, which decides how an error, a shutdown or the end of input affects
+    /// it.
     private func routeIncompleteRequest(_ context: ChannelHandlerContext) {
         guard case .receiving(_, let head) = self.phase else { return }
         self.phase = .idle
@@ -141,7 +144,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func finish(_ answer: KeyAnswer?, _ context: ChannelHandlerContext) {
-        // Texts and numbers can always be encoded.
+        // This should not happen, because strings and numbers can always be encoded.
         guard let answer else { return context.close(promise: nil) }
         self.send(answer, context)
         self.phase = .idle
@@ -157,7 +160,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
         context.read()
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     private func send(_ answer: KeyAnswer, _ context: ChannelHandlerContext) {
         var headers: HTTPHeaders = [
@@ -179,7 +182,7 @@ final class PlainKeyRequests: ChannelDuplexHandler, RemovableChannelHandler {
         return self.date.text
     }
 
-    /// Answers of the router.
+    /// Forwards the router's responses and counts the completed ones.
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         if case .end = self.unwrapOutboundIn(data) { self.routedCount = max(0, self.routedCount - 1) }
         context.write(data, promise: promise)

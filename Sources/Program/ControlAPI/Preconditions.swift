@@ -2,11 +2,11 @@ import HTTPTypes
 import Hummingbird
 import RaftKV
 
-/// What a request expects of the version that a key has: `If-Match` and `If-None-Match` (RFC 9110 §13.1).
+/// The conditions of a request on a key's version: `If-Match` and `If-None-Match` (RFC 9110 §13.1).
 struct Preconditions: Equatable {
-    /// Versions, as their `ETag`s name them.
+    /// A set of versions, identified by their `ETag`s.
     enum Versions: Equatable {
-        /// `*`: any that there is.
+        /// `*`, which matches any existing version.
         case any
         case these([EntityTag])
     }
@@ -15,15 +15,15 @@ struct Preconditions: Equatable {
         let text: String
         let isWeak: Bool
 
-        /// Nil for a tag that no version has.
+        /// The version, or nil if the tag is not a version number.
         var version: UInt64? { UInt64(self.text) }
     }
 
-    /// What a request that only reads is told.
+    /// The result of evaluating the conditions for a read.
     enum Verdict: Equatable {
         case holds
         case failed
-        /// The client has this version already.
+        /// The client already has this version.
         case unchanged
     }
 
@@ -47,9 +47,11 @@ struct Preconditions: Equatable {
         return .these(tags)
     }
 
-    // MARK: Judging
+    // MARK: Evaluation
 
-    /// `version` is that of the key; nil where there is none.
+    /// Evaluates the conditions.
+    ///
+    /// `version` is the key's version, or nil if the key does not exist.
     func verdict(for version: UInt64?) -> Verdict {
         guard self.match?.include(version, evenWeakly: false) ?? true else { return .failed }
         return self.noneMatch?.include(version, evenWeakly: true) ?? false ? .unchanged : .holds
@@ -60,7 +62,7 @@ struct Preconditions: Equatable {
         if case .these(let tags)? = self.noneMatch { tags.contains { $0.version != 0 } } else { false }
     }
 
-    /// What stands for them in a command; nil where that depends on the version that there is.
+    /// The equivalent command condition, or nil if it depends on the key's current version.
     var condition: KeyValueCommand.Condition? {
         switch (self.match, self.noneMatch) {
         case (nil, nil): return KeyValueCommand.Condition.none
@@ -73,9 +75,9 @@ struct Preconditions: Equatable {
         }
     }
 
-    /// The same, once it is known what there is.
+    /// Returns the equivalent command condition for the key's current item.
     ///
-    /// Where that changes in between, the command fails as if the condition hadn't held.
+    /// If the item changes before the command runs, the command fails as if the precondition had failed.
     func condition(for item: KeyValueStore.Item?) -> KeyValueCommand.Condition {
         guard self.verdict(for: item?.version) == .holds else { return .neverHolds }
         return item.map { .hasVersion($0.version) } ?? .isAbsent
@@ -83,12 +85,16 @@ struct Preconditions: Equatable {
 }
 
 extension KeyValueCommand.Condition {
-    /// A version that no key ever has: the command changes nothing, and says which version there is.
+    /// A condition on a version that no key ever has.
+    ///
+    /// The command changes nothing and reports the current version.
     static let neverHolds = Self.hasVersion(.max)
 }
 
 extension Preconditions.Versions {
-    /// Weak tags count for `If-None-Match` alone (RFC 9110 §8.8.3.2).
+    /// Returns whether the set contains a version.
+    ///
+    /// Weak tags match only for `If-None-Match` (RFC 9110 §8.8.3.2).
     fileprivate func include(_ version: UInt64?, evenWeakly: Bool) -> Bool {
         guard let version else { return false }
         return switch self {
@@ -99,7 +105,9 @@ extension Preconditions.Versions {
 }
 
 extension Preconditions.EntityTag {
-    /// Reads a list of tags, in which a number needs no quotes; nil for anything else.
+    /// Parses a list of tags, in which numbers may be unquoted.
+    ///
+    /// Returns nil if the list is malformed.
     fileprivate static func list(_ text: String) -> [Self]? {
         var tags: [Self] = []
         var rest = text.utf8[...]

@@ -4,11 +4,11 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 
-/// What a client is told when something can't be done: a problem document (RFC 9457).
+/// An error response in the form of a problem document (RFC 9457).
 struct Problem: Error {
     let status: HTTPResponse.Status
 
-    /// What was attempted, what happened, and what to do.
+    /// A message that states what failed, why, and what to do.
     let detail: String
     let headers: HTTPFields
 
@@ -30,7 +30,7 @@ struct Problem: Error {
         self.init(status, "\(error)")
     }
 
-    /// JSON has texts that no path can be.
+    /// Throws if a string contains a NUL character, which JSON allows but paths do not.
     static func checkIsPath(_ text: String) throws(Problem) {
         guard text.utf8.contains(0) else { return }
         let shown = text.split(separator: "\0", omittingEmptySubsequences: false).joined(separator: #"\u0000"#)
@@ -39,7 +39,7 @@ struct Problem: Error {
 
     static let type = "application/problem+json"
 
-    /// As it goes to the client.
+    /// The encoded response body.
     var document: ByteBuffer {
         get throws {
             try .json(ProblemDocument(title: self.status.reasonPhrase, status: self.status.code, detail: self.detail))
@@ -56,7 +56,7 @@ struct Problem: Error {
     }
 }
 
-/// Turns every error into a problem document, those of the HTTP library included.
+/// Middleware that converts every error, including those of the HTTP library, to a problem document.
 struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
     func handle(
         _ request: Request,
@@ -67,7 +67,7 @@ struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
             return try await next(request, context)
         } catch let problem as Problem {
             var response = try problem.response
-            // Another node is asked the same.
+            // Redirect to the same path and query on the other node.
             if problem.status == .temporaryRedirect, let node = problem.headers[.location] {
                 response.headers[.location] = node + request.uri.string
             }
@@ -85,9 +85,9 @@ struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
 }
 
 extension Request {
-    /// All of the body.
+    /// Reads the whole body.
     ///
-    /// - Throws: It has more than `limit` bytes.
+    /// - Throws: An error if the body is larger than `limit` bytes.
     func wholeBody(upTo limit: Int) async throws -> [UInt8] {
         do {
             return Array(try await self.body.collect(upTo: limit).readableBytesView)

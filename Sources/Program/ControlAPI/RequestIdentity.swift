@@ -4,14 +4,15 @@ import HTTPTypes
 import Hummingbird
 import WireFormat
 
-/// Identifies a request with an `Idempotency-Key`, so that a retry can be told from a different request with the same key.
+/// The identity of a request with an `Idempotency-Key`, which distinguishes a retry from a different request with the
+/// same key.
 ///
 /// See `docs/decisions/0104-an-idempotency-key-has-a-fingerprint.md`.
 struct RequestIdentity: Sendable {
     /// A request body, and how it is compared.
     enum Body {
         case none
-        /// It is compared as a JSON value if it is one, and otherwise byte by byte.
+        /// The body is compared as a JSON value if it is one, and otherwise byte by byte.
         case value([UInt8])
         /// Each line is compared as a value.
         case lines([UInt8])
@@ -58,7 +59,9 @@ struct RequestIdentity: Sendable {
         self.legacyKey = Self.legacyKey([header, method, request.uri.path], body: body.bytes)
     }
 
-    /// The key of a submission to `path`; the catalog of jobs stores its fingerprint separately.
+    /// Returns the key of a submission to `path`.
+    ///
+    /// The job catalog stores its fingerprint separately.
     static func submissionKey(of request: Request, path: String) throws(Problem) -> IdempotencyKey? {
         try self.header(of: request).map { self.legacyKey([$0, request.method.rawValue, path], body: []) }
     }

@@ -6,7 +6,7 @@ import NIOHTTP1
 import SecureChannels
 import Synchronization
 
-/// Whether whoever sent a request still listens.
+/// A flag that indicates whether the client of a request is still connected.
 final class ClientPresence: Sendable {
     private let hasLeft = Atomic<Bool>(false)
 
@@ -15,10 +15,11 @@ final class ClientPresence: Sendable {
     fileprivate func end() { self.hasLeft.store(true, ordering: .relaxed) }
 }
 
-/// Takes in the requests of a connection: asks for bodies that clients hold back (RFC 9110 §10.1.1), ends those that take for ever,
-/// and sees clients go.
+/// A channel handler that receives the requests of a connection.
 ///
-/// It also enforces the rules of RFC 9112 for `Host`, `Connection` and HTTP/1.0, for the router and the fast path alike.
+/// It sends `100 Continue` (RFC 9110 §10.1.1), times out slow requests and idle connections, and detects disconnects.
+/// It also enforces the rules of RFC 9112 for `Host`, `Connection` and HTTP/1.0, for the router and the fast path
+/// alike.
 final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     typealias InboundIn = HTTPServerRequestPart
     typealias InboundOut = HTTPServerRequestPart
@@ -29,32 +30,36 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     private let bodyTime: TimeAmount
     private let idleTime: TimeAmount
 
-    /// Requests whose answers haven't been written to their ends.
+    /// The number of requests whose responses have not been written completely.
     private var openCount = 0
     private var isReadingBody = false
     private var isAnswering = false
 
-    /// Whether the newest request waits to be told that its body may come.
+    /// Whether the newest request is waiting for `100 Continue`.
     private var isAskedFor = false
     private var deadline: Scheduled<Void>?
 
-    /// Set once the last request of the connection has arrived; later requests are discarded.
+    /// The last request of the connection, once it has arrived.
+    ///
+    /// Later requests are discarded.
     private var last: LastRequest?
 
     private struct LastRequest {
         let head: HTTPRequestHead
 
-        /// Why it is refused without reaching the router.
+        /// The reason why the request is rejected without reaching the router.
         let refusal: Problem?
     }
 
-    /// When the connection was made, or the newest answer ended.
+    /// The time at which the connection was opened or the latest response ended.
     private var idleSince = NIODeadline.uptimeNanoseconds(0)
     private var idleEnd: Scheduled<Void>?
 
-    /// `bodyTime` is what the body of a request may take, `idleTime` how long a connection stays on which nobody asks.
+    /// Creates a handler.
     ///
-    /// An answer may be waited for longer.
+    /// `bodyTime` is the timeout for receiving a request body, and `idleTime` that for an idle connection.
+    ///
+    /// Neither limits how long a client may wait for a response.
     init(bodyTime: TimeAmount = .seconds(90), idleTime: TimeAmount = .seconds(90)) {
         self.bodyTime = bodyTime
         self.idleTime = idleTime
@@ -105,7 +110,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         guard fields.hasValidHost else {
             let refusal = Problem(.badRequest, "a request must have exactly one Host header")
             self.last = LastRequest(head: head, refusal: refusal)
-            // The router answers a parser error with 400 after the earlier responses, and closes the connection.
+            // The router responds to a parser error with 400 after the earlier responses, and closes the connection.
             return context.fireErrorCaught(HTTPParserError.invalidHeaderToken)
         }
         if fields.closesConnection {
@@ -120,7 +125,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     func channelReadComplete(context: ChannelHandlerContext) {
-        // Most requests are there as a whole by now.
+        // Most requests have arrived completely by now and need no timer.
         if self.isReadingBody, self.deadline == nil {
             let bound = NIOLoopBound((self, context), eventLoop: context.eventLoop)
             self.deadline = context.eventLoop.scheduleTask(in: self.bodyTime) {
@@ -131,7 +136,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         context.fireChannelReadComplete()
     }
 
-    /// Says that the body may come, unless the answer to an earlier request is under way.
+    /// Sends `100 Continue`, unless the response to an earlier request is still pending.
     private func askForBody(_ context: ChannelHandlerContext) {
         guard self.isAskedFor, self.openCount == 1 else { return }
         self.isAskedFor = false
@@ -161,7 +166,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         context.close(promise: nil)
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         let part = self.unwrapOutboundIn(data)
@@ -190,7 +195,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         var head = head
         head.headers.replaceOrAdd(name: "Connection", value: "close")
         if request.head.version == .http1_0 {
-            // The encoder then ends a body of unknown length with the connection, and not with chunks.
+            // The encoder then delimits a body of unknown length by closing the connection instead of using chunks.
             head.version = .http1_0
             head.headers.remove(name: "Transfer-Encoding")
         }
@@ -203,7 +208,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         if let body { context.write(self.wrapOutboundOut(.body(.byteBuffer(body))), promise: nil) }
     }
 
-    // MARK: Clients that go
+    // MARK: Disconnects
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         if case .inputClosed? = event as? ChannelEvent { self.presence.end() }
@@ -240,18 +245,18 @@ private struct ConnectionFields {
         self.hasValidHost = hostCount == 1 || isOld && hostCount == 0
     }
 
-    /// Compares without case and without an allocation, because every request passes here.
+    /// Compares case-insensitively without allocating, because this runs for every request.
     private static func equal(_ text: some Collection<UInt8>, _ lowercase: String) -> Bool {
         text.count == lowercase.utf8.count && text.elementsEqual(lowercase.utf8) { $0 | 0x20 == $1 }
     }
 }
 
-/// Connections with HTTP whose requests a ``RequestReception`` takes in.
+/// An HTTP channel whose requests pass through a ``RequestReception``.
 struct ReceivingChannel: ServerChildChannel {
     let base: HTTP1Channel
     let keys: KeyService
 
-    /// Nil for plain HTTP.
+    /// The TLS context, or nil for plain HTTP.
     let tls: TLSContext?
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {

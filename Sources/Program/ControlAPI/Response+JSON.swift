@@ -22,7 +22,7 @@ extension Response {
 }
 
 extension ByteBuffer {
-    /// A value as a line of JSON.
+    /// Encodes a value as one line of JSON.
     static func json(_ value: some Encodable) throws -> ByteBuffer {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]

@@ -1,11 +1,11 @@
 import Credentials
 import HTTPTypes
 
-/// What a token needs to use a route.
+/// The permission that a token needs to use a route.
 ///
-/// A route that is not listed needs an unlimited admin token. See `docs/decisions/0105-tokens-have-roles.md`.
+/// A route that is not listed needs an unrestricted admin token. See `docs/decisions/0105-tokens-have-roles.md`.
 struct RoutePermission: Equatable {
-    /// How a route treats a token that is limited to a program.
+    /// The way in which a route treats a token that is limited to one program.
     enum Scope: Equatable {
         /// The route reads or changes what all programs share, so the token is refused.
         case cluster
@@ -20,7 +20,9 @@ struct RoutePermission: Equatable {
     let role: TokenGrant.Role
     let scope: Scope
 
-    /// `route` is the pattern that the router has matched, so the spelling of the request's path does not matter.
+    /// Determines the permission for a route.
+    ///
+    /// `route` is the pattern that the router matched, so the spelling of the request's path does not matter.
     init(_ method: HTTPRequest.Method, route: String) {
         let isRead = method == .get || method == .head
         let parts = route.split(separator: "/").drop { $0 == "v1" }
@@ -37,6 +39,6 @@ struct RoutePermission: Equatable {
 }
 
 extension TokenGrant {
-    /// Whether it has a role for the data that all programs share.
+    /// Returns whether the token has the given role for the data that all programs share.
     func allowsSharedData(_ role: Role) -> Bool { self.program == nil && self.role.includes(role) }
 }

@@ -4,7 +4,7 @@ import Hummingbird
 import Telemetry
 
 extension SpanRecorder {
-    /// Answers a request as a span, below that of the client where it names one.
+    /// Handles a request within a span, which is a child of the client's span if the request specifies one.
     func traced(
         _ request: Request,
         _ name: String,
@@ -20,7 +20,8 @@ extension SpanRecorder {
         } catch {
             let problem = error as? Problem
             span["http.response.status_code"] = problem.map { .number(Int64($0.status.code)) }
-            // Behind its first line stands the text of the program, which is nobody else's business.
+            // Record only the first line, because the rest quotes the program's source, which must not leak into
+            // traces.
             let detail = problem?.detail ?? "\(error)"
             span.end(failure: detail.split(separator: "\n").first.map { String($0) } ?? "failed")
             throw error
@@ -29,7 +30,7 @@ extension SpanRecorder {
 }
 
 extension Request {
-    /// The span of the client; nil where it names none.
+    /// The client's span, or nil if the request specifies none.
     var traceParent: TraceContext? {
         HTTPField.Name(TraceContextKey.header).flatMap { self.headers[$0] }.flatMap { TraceContext(traceparent: $0) }
     }

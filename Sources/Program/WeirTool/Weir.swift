@@ -1,12 +1,12 @@
 private import CommandLineTool
 public import ConnectorKit
 
-/// The program `weir`, for packages that make one with connectors of their own.
+/// The `weir` program, for packages that build it with their own connectors.
 public enum Weir {
-    /// Runs the command that the process was started with, and ends the process.
+    /// Runs the command given on the command line, and then exits the process.
     ///
-    /// Worker processes are this program again: call it first in `main`, with the same connectors each time. A name that
-    /// the language has already can't be one of a connector.
+    /// Worker processes run the same executable, so call this function first in `main`, always with the same
+    /// connectors. A connector cannot use a name that the language already defines.
     public static func main(adding connectors: [any ConnectorFactory]) -> Never {
         CommandLineProgram.main(adding: connectors)
     }

@@ -1,7 +1,7 @@
 internal import Platform
 internal import Synchronization
 
-/// What something asynchronous comes to, for a thread that may wait.
+/// The result of an asynchronous operation, for a thread that is allowed to block.
 final class AwaitedValue<Value: Sendable>: Sendable {
     private let value = Mutex<Value?>(nil)
     private let wakeup = Wakeup()

@@ -20,12 +20,14 @@ package import Telemetry
 /// ## Order of calls
 /// Start ``node``, then call ``start(as:)``. Call ``stop()`` before the node is stopped.
 package final class HostedServices: Sendable {
-    /// One service in the list.
+    /// An entry in the list of services.
     private struct Entry: Sendable {
-        /// The kind of its Raft groups; nil if it has none.
+        /// The kind of the service's Raft groups, or nil if it has none.
         let kind: ServiceKind?
 
-        /// Starts its part on this node, which may use the services that were started earlier.
+        /// A function that starts the service on this node.
+        ///
+        /// It may use the services that were started earlier.
         ///
         /// It returns nil if the service is only a state machine.
         let start: @Sendable (HostedServices, ReplicaID) throws -> (any NodeService)?
@@ -51,6 +53,8 @@ package final class HostedServices: Sendable {
 
     package let node: ClusterNode
 
+    /// The store's log.
+    ///
     /// It exists before the node starts, because the HTTP server is created with it.
     package let data: ClusterDataLog
     package let eventual: EventualNodeService
@@ -60,6 +64,8 @@ package final class HostedServices: Sendable {
     private let logs = WorkerLogs()
     private let running = Mutex<[any NodeService]>([])
 
+    /// Creates the node.
+    ///
     /// `log` receives the node's own messages, and `echo` a copy of what actors print on this node.
     package init(
         configuration: ClusterConfiguration,
@@ -104,7 +110,7 @@ package final class HostedServices: Sendable {
         self.running.withLock { $0.compactMap { $0 as? Service }.first }
     }
 
-    /// Nil until the services have started.
+    /// The serving service, or nil until the services have started.
     package var serving: ServingNodeService? { self.service(ServingNodeService.self) }
 
     private func startServing(as id: ReplicaID) -> ServingNodeService {

@@ -9,7 +9,7 @@ internal import ProgramRuntime
 internal import RaftKV
 internal import Synchronization
 
-/// A cluster through a node of this process.
+/// Access to a cluster through a node in this process.
 struct NodeAccess: ClusterAccess {
     let node: ClusterNode
 
@@ -21,7 +21,7 @@ struct NodeAccess: ClusterAccess {
         }
     }
 
-    /// What something asynchronous comes to, for the program's thread, which may wait.
+    /// Runs an asynchronous operation and blocks the program's thread until it completes.
     private func `await`<Value: Sendable>(
         _ body: @escaping @Sendable () async throws(ClusterError) -> Value
     ) throws(ClusterError) -> Value {
@@ -72,7 +72,7 @@ struct NodeAccess: ClusterAccess {
         return SubmittedJobStatus(
             hasEnded: job.state.isTerminal,
             state: "\(job.state)",
-            result: try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // not before its end
+            result: try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // There is no result until the job has ended.
         )
     }
 

@@ -11,7 +11,7 @@ internal import JobsCore
 internal import ProgramRuntime
 internal import ServingService
 
-/// Evaluates the programs that are submitted to a node, and connects them to the node's services.
+/// A runner that evaluates the programs submitted to a node and connects them to the node's services.
 struct NodeProgramRunner: ProgramRunner {
     let node: ClusterNode
     let data: any DataLog

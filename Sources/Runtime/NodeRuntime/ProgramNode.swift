@@ -13,7 +13,9 @@ internal import ServingService
 internal import Synchronization
 internal import Telemetry
 
-/// Makes programs members of clusters, whose jobs run with this.
+/// A factory for the nodes through which programs join clusters.
+///
+/// The nodes run jobs with the given runtime configuration.
 package struct ProgramNodes: ClusterJoining {
     private let runtime: RuntimeConfiguration
 
@@ -27,7 +29,7 @@ package struct ProgramNodes: ClusterJoining {
     }
 }
 
-/// A node that lives as long as a program: the program is a member of the cluster.
+/// A node that exists as long as a program runs, and makes that program a member of the cluster.
 final class ProgramNode: ClusterMembership {
     let access: any ClusterAccess
     let data: any DataLog
@@ -43,7 +45,7 @@ final class ProgramNode: ClusterMembership {
     private static let lookMilliseconds: Int64 = 50
     private static let leavingMilliseconds: Int64 = 10_000
 
-    /// Joins, or founds the cluster where this machine is its first seed and no other answers.
+    /// Joins the cluster, or creates it if this machine is the first seed and no other seed responds.
     init(
         _ wish: JoinWish,
         runtime: RuntimeConfiguration,
@@ -63,7 +65,7 @@ final class ProgramNode: ClusterMembership {
         do throws(ClusterError) {
             let started = AwaitedValue { () async -> Result<ReplicaID, ClusterError> in
                 do throws(ClusterError) {
-                    // People reach a program's node through others.
+                    // A program's node has no HTTP API; users reach the cluster through other nodes.
                     try await node.start(httpAddress: "")
                     return .success(await node.id)
                 } catch {
@@ -82,8 +84,9 @@ final class ProgramNode: ClusterMembership {
         self.waitUntilKnown()
     }
 
-    /// Returns when the cluster has a leader, and this node knows that it belongs to it; or after a while: then whoever asks sees what
-    /// there is.
+    /// Waits until the cluster has a leader and this node appears among its members.
+    ///
+    /// After a timeout it returns anyway, and callers see the current state.
     private func waitUntilKnown() {
         let pause = Wakeup()
         for _ in 0..<(Self.joiningMilliseconds / Self.lookMilliseconds) {
@@ -93,20 +96,22 @@ final class ProgramNode: ClusterMembership {
         }
     }
 
-    /// Goes in order: others decide in place of this node, where they can, before it ends.
+    /// Leaves the cluster gracefully.
+    ///
+    /// If possible, another node takes over this node's vote before it stops.
     func leave() {
         self.services.eventual.handOver()
         let gone = Wakeup()
         let node = self.node
         let isAsked = AwaitedValue { () async -> Bool in
             await node.whenRemoved { gone.signal() }
-            return (try? await node.remove(node.id.node)) != nil  // the only one that decides can only end
+            return (try? await node.remove(node.id.node)) != nil  // The only voter cannot be removed, so it just stops.
         }.take()
         if isAsked { gone.wait(milliseconds: Self.leavingMilliseconds) }
         self.services.stop()
         Self.end(node)
         guard self.isTemporary else { return }
-        try? FileManager.default.removeItem(atPath: self.directory)  // it lies with temporary files
+        try? FileManager.default.removeItem(atPath: self.directory)  // A failure is harmless, because the directory is among the temporary files.
     }
 
     private static func end(_ node: ClusterNode) {
@@ -124,7 +129,7 @@ final class ProgramNode: ClusterMembership {
         return "\(folder)/weir-program-\(String(entropy.next(), radix: 36))"
     }
 
-    /// - Throws: Whoever reaches the node could change everything.
+    /// Returns the node's configuration, and throws if the node would be reachable without authentication.
     static func configuration(
         _ wish: JoinWish,
         directory: String
@@ -143,12 +148,13 @@ final class ProgramNode: ClusterMembership {
         try self.checkReach(of: configuration, wish)
         configuration.foundsUnlessAdmitted = isFirst
         configuration.joiningTime = isFirst ? self.foundingMilliseconds : self.joiningMilliseconds
-        // A seed is there for the cluster; any other program may end at any time.
+        // Only a seed becomes a voter by default, because any other program may exit at any time.
         configuration.roles = wish.roles ?? (own == nil ? [] : .voter)
         return configuration
     }
 
-    /// The rule of `weir node`: only this machine reaches a node whose connections aren't secured.
+    /// Applies the same rule as `weir node`: a node with unsecured connections must be reachable only from this
+    /// machine.
     private static func checkReach(
         of configuration: ClusterConfiguration,
         _ wish: JoinWish
@@ -160,7 +166,7 @@ final class ProgramNode: ClusterMembership {
                     + "as :host"
             )
         }
-        // What is wrong with credentials the node says when it starts.
+        // The node reports invalid credentials when it starts.
         let credentials = try? CredentialsStore(dataDirectory: configuration.directory)
             .load(at: configuration.clock.millisecondsSince1970)
         guard listen.isLoopback || wish.isInsecure || wish.token != nil || credentials != nil else {
@@ -172,7 +178,7 @@ final class ProgramNode: ClusterMembership {
         }
     }
 
-    /// The seed that this program is: one of this machine's addresses at which nobody listens yet.
+    /// Returns the seed that this program should act as: a local address on which nothing is listening yet.
     private static func ownSeed(_ wish: JoinWish) -> NodeAddress? {
         let candidates = wish.seeds.filter { seed in
             (wish.port == nil || wish.port == seed.port) && (wish.host == nil || wish.host == seed.host)

@@ -12,7 +12,7 @@ extension RuntimeConfiguration {
 
     private struct UnsetParameter: Error { let message: String }
 
-    /// Returns why a program cannot continue from the checkpoints of a job, if that is known without running it.
+    /// Returns the reason why a program cannot resume from a job's checkpoints, if that is known without running it.
     ///
     /// It evaluates the definitions of both programs for as long as `isWanted` returns true.
     package func objection(
@@ -45,7 +45,8 @@ extension RuntimeConfiguration {
         Frontend.check(SourceFile(name: submission.name, bytes: submission.source), connectors: self.checking).program
     }
 
-    /// The result lacks the streams whose definitions depend on what the program does when it runs.
+    /// Returns the state shapes of a program's streams, except those whose definitions depend on what the program does
+    /// at run time.
     private func shapes(
         of program: Program,
         _ submission: JobSubmission,

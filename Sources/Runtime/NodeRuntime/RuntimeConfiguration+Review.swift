@@ -14,16 +14,16 @@ extension RuntimeConfiguration {
         return forms.contains { form in if case .defineJob = form.kind { true } else { false } } ? .batchJobs : .forms
     }
 
-    /// Whether a program has streams, whose state the cluster keeps.
+    /// Returns whether a program has streams, whose state the cluster stores.
     package func definesStream(_ program: JobSubmission) -> Bool {
         let source = SourceFile(name: program.name, bytes: program.source)
         guard let checked = Frontend.check(source, connectors: self.checking).program else { return false }
         return checked.definesStream(for: program)
     }
 
-    /// Checks a program, and evaluates what it defines for as long as that `isWanted`.
+    /// Checks a program, and evaluates its definitions for as long as `isWanted` returns true.
     ///
-    /// Takes as long as the program makes it take: not for threads that others wait for.
+    /// The program determines how long this takes, so do not call it on a thread that others wait for.
     package func review(
         _ submission: JobSubmission,
         isWanted: @escaping @Sendable () -> Bool
@@ -45,7 +45,9 @@ extension RuntimeConfiguration {
         return review
     }
 
-    /// What a program reads and writes; what it defined until nobody wanted to know more.
+    /// Returns the files that a program reads and writes.
+    ///
+    /// If `isWanted` returns false, only the definitions evaluated so far are included.
     func files(
         of submission: JobSubmission,
         isWanted: @escaping @Sendable () -> Bool = { true }
@@ -87,7 +89,7 @@ extension RuntimeConfiguration {
 }
 
 extension Program {
-    /// Whether what is submitted of it has streams.
+    /// Returns whether the submitted part of the program has streams.
     func definesStream(for submission: JobSubmission) -> Bool {
         self.forms.contains { form in
             guard case .defineJob(let job) = form.kind, job.kind.isStream else { return false }

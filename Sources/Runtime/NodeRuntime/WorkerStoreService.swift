@@ -5,12 +5,12 @@ internal import Platform
 internal import ProgramRuntime
 internal import Synchronization
 
-/// Lets the worker processes of a node read and write the cluster's store.
+/// A service that lets the worker processes of a node read and write the cluster's store.
 final class WorkerStoreService: NodeService {
     private let relay: StoreRelay
     private let directory: String
 
-    /// The time of the next attempt to publish the address; nil once it is published.
+    /// The time of the next attempt to publish the address, or nil once it is published.
     private let retryAt = Mutex<Duration?>(nil)
 
     private static let retryInterval = Duration.seconds(5)
@@ -22,6 +22,8 @@ final class WorkerStoreService: NodeService {
         node.post { $0.attach(self, observing: nil, receiving: nil) }
     }
 
+    /// Publishes the relay's address.
+    ///
     /// A node whose disk is full must still start, so a failure is retried later.
     private func publish() {
         guard (try? self.relay.publish(inNodeDirectory: self.directory)) == nil else {

@@ -2,15 +2,18 @@ package import ConnectorKit
 internal import CoreTypes
 package import FluentSyntax
 
-/// Checks source and sink calls of a program by what their connectors declare.
+/// A checker that validates a program's source and sink calls against the connectors' declarations.
 package struct ConnectorCheck: ConnectorChecking {
     private let declarations: [ConnectorDeclaration]
     private let defaults: Set<String>?
 
+    /// Creates a checker.
+    ///
     /// - Parameters:
-    ///   - declarations: Of the connectors that programs may use.
-    ///   - defaults: The names of the settings that would be given for a whole run, to warn of those that would be missing;
-    ///     nil: they aren't known, and nothing is said.
+    ///   - declarations: The declarations of the connectors that programs may use.
+    ///   - defaults: The names of the settings that a run would receive, used to warn about missing ones. If nil, they
+    ///     are
+    ///     unknown and no warning is given.
     package init(_ declarations: [ConnectorDeclaration], defaults: Set<String>? = nil) {
         self.declarations = declarations
         self.defaults = defaults
@@ -29,7 +32,7 @@ package struct ConnectorCheck: ConnectorChecking {
         let fitting = use.role.map { role in named.filter { $0.roles.contains(role) } } ?? named
         guard !fitting.isEmpty else { return use.role.map { [self.refusal(of: use.name, as: $0, named)] } ?? [] }
         let call = KnownSettings(use)
-        // Who doesn't say what it is for is right if it is for anything.
+        // A call whose role is unknown is valid if it is valid for any role.
         let found = fitting.map { $0.problems(with: call) }
         let fewest = found.min { $0.count < $1.count } ?? []
         guard fewest.isEmpty, let defaults = self.defaults else {
@@ -39,7 +42,7 @@ package struct ConnectorCheck: ConnectorChecking {
         return unmet.map { ConnectorProblem($0, about: use.name, isWarning: true) }
     }
 
-    /// Why no job can use a connector so.
+    /// Returns the error for a connector that does not support a role.
     private func refusal(of name: String, as role: ConnectorRole, _ named: [ConnectorDeclaration]) -> ConnectorProblem {
         let roles = named.flatMap(\.roles)
         let right = Set(self.declarations.filter { $0.roles.contains(role) }.map { "(\($0.name) …)" }).sorted()
@@ -83,7 +86,7 @@ extension ConnectorProblem {
 }
 
 extension SettingValue {
-    /// Nil where it isn't known.
+    /// Converts a value, or returns nil if it is not known statically.
     fileprivate static func known(_ value: ConnectorUse.Value) -> SettingValue? {
         switch value {
         case .unknown: nil

@@ -7,15 +7,17 @@ internal import JobsCore
 internal import Synchronization
 internal import WorkerService
 
-/// Runs a checked program with its jobs in this process.
+/// A checked program that runs with its jobs in this process.
 ///
-/// Isolation: ``run()`` and ``plans()`` block the calling thread; ``cancel()`` may come from any thread.
+/// Isolation: ``run()`` and ``plans()`` block the calling thread; ``cancel()`` may be called from any thread.
 package final class LocalProgram: RunnableProgram {
     private let program: Program
     private let context: ProgramContext
     private let definitions = Mutex<[ProgramDefinition]>([])
 
-    /// Prepares a run; the program's sources and sinks are looked up in `connectors`.
+    /// Prepares a run.
+    ///
+    /// The program's sources and sinks are looked up in `connectors`.
     package init(
         _ program: Program,
         connectors: any ConnectorResolver,
@@ -41,7 +43,8 @@ package final class LocalProgram: RunnableProgram {
             self.context.membership.end()
         }
         let hasFailed = if case .finished = outcome { false } else { true }
-        // What it sent before it failed was sent; its own failure says more than another one.
+        // Commit what the program sent before it failed. A flush error is ignored, because the original failure is more
+        // informative.
         if hasFailed { try? self.context.flushData() }
         if let reason = outcome.ending(of: self.context.source).failure, !self.context.wasCancelled {
             self.context.observer.topLevelFailed(reason)
@@ -51,14 +54,14 @@ package final class LocalProgram: RunnableProgram {
         let failed = self.context.waitForAll()
         let hasStreamFailed = failed?.state == .failed && failed?.stream != nil
         self.context.actors.finish(self.context, hasFailed: hasFailed || hasStreamFailed)
-        // A stream that took its last checkpoint when it was stopped has lost nothing: it has finished.
+        // A stream that took a final checkpoint when it was stopped has lost nothing, so it is treated as finished.
         if self.context.wasCancelled, failed != nil || !self.context.hasSubmitted { return .cancelled }
         if case .finished = outcome, failed == nil {
             // Actors and jobs may have written since the last form.
             do { try self.context.flushEventual() } catch { return .failed(error.message) }
         }
         guard case .finished = outcome, let failed else { return outcome }
-        // One that was cancelled has no reason.
+        // A cancelled job has no failure message.
         let reason = failed.failure.isEmpty ? "" : ": \(failed.failure)"
         return .failed("job \(failed.name) \(failed.state.rawValue)\(reason)")
     }
@@ -90,7 +93,7 @@ package final class LocalProgram: RunnableProgram {
         }
     }
 
-    /// Starts a job that was defined where its program runs.
+    /// Starts a job that was defined in the submitting process.
     private func start(_ job: SubmittedJob) throws(ProgramProblem) -> RunOutcome {
         do {
             guard job.name != ActorPublication.jobName else {
@@ -109,7 +112,9 @@ package final class LocalProgram: RunnableProgram {
         }
     }
 
-    /// Plans every job of the program without running any: definitions are evaluated, other forms aren't.
+    /// Plans every job of the program without running any.
+    ///
+    /// Only definitions are evaluated.
     package func plans() -> Result<[ProgramPlan], ProgramProblem> {
         switch self.evaluate(runs: false) {
         case .finished, .cancelled:
@@ -119,7 +124,8 @@ package final class LocalProgram: RunnableProgram {
         }
     }
 
-    /// Makes a simulation of each batch job of the program, and says which jobs can't be simulated, and why.
+    /// Creates a simulation of each batch job of the program, and returns the reasons why other jobs cannot be
+    /// simulated.
     package func simulations() -> Result<(jobs: [JobSimulation], others: [String]), ProgramProblem> {
         switch self.plans() {
         case .failure(let problem): return .failure(problem)
@@ -150,7 +156,9 @@ package final class LocalProgram: RunnableProgram {
         }
     }
 
-    /// The jobs that the program defines, without running any; those before one that fails.
+    /// Returns the jobs that the program defines, without running any.
+    ///
+    /// If a definition fails, only the earlier ones are returned.
     package func evaluatedDefinitions() -> [ProgramDefinition] {
         _ = self.evaluate(runs: false)
         return self.definitions.withLock { $0 }
@@ -165,11 +173,13 @@ package final class LocalProgram: RunnableProgram {
         return unset.isEmpty ? .success(plans) : .failure(.refused(unset))
     }
 
-    /// Stops the jobs that run; ``run()`` then answers `.cancelled`.
+    /// Stops the running jobs.
+    ///
+    /// ``run()`` then returns `.cancelled`.
     package func cancel() { self.context.cancel() }
 }
 
-/// Why a program can't be planned.
+/// The reason why a program cannot be planned.
 package enum ProgramProblem: Error, Sendable {
     case refused([Diagnostic])
     case failed(String)

@@ -15,7 +15,7 @@ internal import Synchronization
 internal import Telemetry
 internal import WorkerService
 
-/// What all parts of a running program share.
+/// The state that all parts of a running program share.
 final class ProgramContext: Sendable {
     let program: Program
     let options: RunOptions
@@ -27,11 +27,11 @@ final class ProgramContext: Sendable {
     let services = ProgramServing()
     let jobStore: JobStore
 
-    /// The same for all jobs of the program, wherever they run.
+    /// The time zone rules, which are the same for all jobs of the program wherever they run.
     let timeZones: TimeZones
     let jobs = SubmittedJobs()
 
-    /// Those of the program, once somebody has asked for them.
+    /// The index of the program's lambdas, built on first use.
     private let lambdas = Mutex<LambdaIndex?>(nil)
     private let isCancelled = Atomic<Bool>(false)
 
@@ -68,7 +68,7 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// Whether nothing that the program does is to be seen outside.
+    /// Whether the program is simulated, so that it must have no external effects.
     var isSimulated: Bool {
         if case .simulated = self.options.actors { true } else { false }
     }
@@ -79,13 +79,13 @@ final class ProgramContext: Sendable {
 
     var wasCancelled: Bool { self.isCancelled.load(ordering: .acquiring) || !self.options.isWanted() }
 
-    /// Stops the jobs that run and any that are submitted later.
+    /// Stops the running jobs and any that are submitted later.
     func cancel() {
         self.isCancelled.store(true, ordering: .releasing)
         for job in self.jobs.all { job.cancel() }
     }
 
-    /// Waits for every job; the first that failed, if any.
+    /// Waits for all jobs, and returns the first one that did not finish successfully, if any.
     func waitForAll() -> JobSummary? {
         let summaries = self.jobs.all.map { $0.wait() }
         return summaries.first { $0.state != .finished }
@@ -116,12 +116,16 @@ final class ProgramContext: Sendable {
         )
     }
 
-    /// What a job may take that says so much itself, or nothing.
+    /// Returns the memory limit of a job.
+    ///
+    /// `own` is the limit that the job itself specifies, if any.
     func memoryBytes(_ own: Int64?) -> Int64 {
         self.options.memoryBytes ?? own ?? Self.memoryStandardBytes * Int64(self.machineCount)
     }
 
-    /// Of all processes together: none of them is without one.
+    /// The total number of threads in all processes.
+    ///
+    /// Each process has at least one.
     var threadCount: Int {
         max(
             self.options.settings.parallelism ?? Processors.count * self.machineCount,
@@ -129,15 +133,15 @@ final class ProgramContext: Sendable {
         )
     }
 
-    /// On which jobs run.
+    /// The number of machines on which jobs run.
     private var machineCount: Int { self.options.cluster?.machineCount ?? 1 }
 
-    /// Half of what is available on a machine, when nobody says.
+    /// The default memory limit per machine: half of the available memory.
     private static let memoryStandardBytes = max((AvailableMemory.bytes() ?? 2 << 30) / 2, 64 << 20)
 
-    /// What one record of a job may cost.
+    /// Returns the resource limits for one record of a job.
     ///
-    /// All threads may work on a large record at once.
+    /// They allow for all threads processing a large record at the same time.
     func recordLimits(memoryBytes: Int64) -> MachineLimits {
         let part = max(Int(memoryBytes) / (4 * self.threadCount), Self.recordMemoryMinimum)
         let standard = min(MachineLimits().memoryBytes, part)
@@ -147,7 +151,7 @@ final class ProgramContext: Sendable {
         return limits
     }
 
-    /// What a machine may do that runs functions of the program, and knows of the world.
+    /// Returns the limits and time zones for a virtual machine that runs the program's functions.
     func machineLimits(memoryBytes: Int) -> MachineLimits {
         var limits = MachineLimits(
             steps: self.options.recordSteps,
@@ -157,7 +161,9 @@ final class ProgramContext: Sendable {
         return limits
     }
 
-    /// Bytes that a record may always cost, unless somebody says less.
+    /// The minimum of the default memory limit for a record.
+    ///
+    /// An explicit limit may be lower.
     private static let recordMemoryMinimum = 40 << 20
 
     /// Submits a job to the program's cluster.
@@ -179,7 +185,9 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// Plans and compiles a batch job; `earlier` are the jobs that the program submitted before it.
+    /// Plans and compiles a batch job.
+    ///
+    /// `earlier` are the jobs that the program submitted before it.
     func makeDriver(
         _ definition: JobDefinition,
         id: JobID,
@@ -203,10 +211,10 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// How long a node's full disk holds a job up before it fails: somebody may be making room.
+    /// The time that a job waits on a node's full disk before it fails, in case space is being freed.
     private static let spaceMilliseconds: Int64 = 60_000
 
-    /// A run of a compiled job, in this process or over several.
+    /// Creates a run of a compiled job, in this process or across several.
     private func makeJob(
         _ compiled: CompiledJob,
         _ definition: JobDefinition,
@@ -252,7 +260,8 @@ final class ProgramContext: Sendable {
         let input = self.locatedInput(of: definition, endpoints, compiled, after: earlier)
         if let input { settings.places = input.places }
         if self.options.cluster != nil { description.spaceMilliseconds = Self.spaceMilliseconds }
-        // Later ones may read what an earlier one writes, which is another text when the program runs again.
+        // A later job may read an earlier job's output, which can differ when the program runs again, so it must not
+        // reuse stored outputs.
         if !earlier.isEmpty { description.outputKey = self.uuid() }
         return DistributedJob(
             id: id,
@@ -272,7 +281,7 @@ final class ProgramContext: Sendable {
         return InferringSource.wrapping(source, of: call, decodedBy: compiled.decode, threadCount: self.threadCount)
     }
 
-    /// The input as the nodes of a cluster see it; nil where all see the same.
+    /// Returns the input as the nodes of a cluster see it, or nil if all nodes see the same files.
     private func locatedInput(
         of definition: JobDefinition,
         _ endpoints: WorkerEndpoints,
@@ -287,7 +296,7 @@ final class ProgramContext: Sendable {
         )
     }
 
-    /// What worker processes are told of a job.
+    /// Returns the description of a job that is sent to worker processes.
     func description(
         of definition: ProgramDefinition,
         memoryBytes: Int64,
@@ -351,27 +360,29 @@ final class ProgramContext: Sendable {
         }
     }
 
-    /// Where a job puts what doesn't fit in memory.
+    /// Creates the store to which a job spills data that does not fit in memory.
     func makeSpillStore() -> any SpillStore {
         DiskSpillStore(disk: LocalDisk(), directory: self.spillDirectory)
     }
 
-    /// Where a stream puts the states of keys that don't fit in memory.
+    /// Creates the store for the keyed state of a stream that does not fit in memory.
     func makeColdTier() -> any ColdTier {
         RocksTier(scratch: LocalScratchSpace(), directory: self.spillDirectory)
     }
 
-    /// Removes what runs that were killed have left of such states.
+    /// Removes the on-disk keyed state that killed runs have left.
     func removeLeftovers() { LocalScratchSpace().removeLeftovers(in: self.spillDirectory) }
 
     var spillDirectory: String { self.options.spillDirectory ?? LocalScratchSpace.standardDirectory }
 
-    /// A random identifier in the form of RFC 9562, version 4.
+    /// Returns a random version 4 UUID (RFC 9562).
     func uuid() -> String { HostFunctions.uuid(self.options.entropy.next(), self.options.entropy.next()) }
 }
 
 extension JobSubmission {
-    /// One job of a program that runs in this process; what it takes doesn't depend on how often it is sent.
+    /// Creates the submission of one job of a program that runs in this process.
+    ///
+    /// Its idempotency key makes retries safe.
     init(_ job: SubmittedJob, _ source: SourceFile, _ options: RunOptions) {
         let entropy = SystemEntropy()
         self.init(
@@ -388,7 +399,7 @@ extension JobSubmission {
 }
 
 extension ConnectorCall {
-    /// What the connector gets.
+    /// Returns the settings that are passed to the connector.
     package func settings(overwriting: Bool) -> ConnectorSettings {
         if let settings = self.changesSettings { return settings }
         var options: [String: SettingValue] = [:]
@@ -397,7 +408,7 @@ extension ConnectorCall {
                 options[option.name] = SettingValue(option.value)
                 continue
             }
-            // `:format (csv :header true)` says what `:format 'csv :header true` says.
+            // `:format (csv :header true)` is equivalent to `:format 'csv :header true`.
             options[option.name] = .string(format.name)
             for inner in format.options { options[inner.name] = SettingValue(inner.value) }
         }

@@ -6,37 +6,41 @@ internal import JobExecution
 internal import JobPlan
 internal import Platform
 
-/// Evaluates the top-level forms of a program, one after the other.
+/// An evaluator that runs the top-level forms of a program in order.
 struct ProgramEvaluation: ~Copyable {
     private let context: ProgramContext
     private let program: Program
     private let forms: [TopLevelForm]
 
-    /// For each form whether it needs actors: others only define what they use.
+    /// Whether each form needs running actors.
+    ///
+    /// The other forms only define things that actors use.
     private let needActors: [Bool]
     private var machine: Machine<ProgramHost>
     private(set) var definitions: [ProgramDefinition] = []
 
-    /// Why the first of the jobs isn't among them that only the running program can define.
+    /// The error of the first job that could not be planned because only the running program can define it.
     private(set) var unplanned: ProgramProblem?
 
-    /// Actors and supervisors that run, and invariants that whoever simulates them has.
+    /// The number of actors and supervisors that are running, and of invariants that the simulator has received.
     private var knownActorCount = 0
     private var knownInvariantCount = 0
 
-    /// Globals that their functions use, and that weren't defined when they began.
+    /// The globals that the actors' functions use, but that were undefined when the actors started.
     private var lackedGlobals: Set<String> = []
 
-    /// Others that weren't defined then, and that they need if they turn out to be functions.
+    /// Other globals that were undefined then, and that the actors need if they turn out to be functions.
     private var passedGlobals: Set<String> = []
 
-    /// Whether one of those has been defined since.
+    /// Whether one of those globals has been defined since.
     private var hasNewGlobals = false
 
-    /// Whether the program itself says when jobs are submitted.
+    /// Whether the program submits its jobs explicitly.
     private let submitsJobs: Bool
 
-    /// `isPlanning`: Only what it defines is evaluated, and has no effects.
+    /// Compiles the program.
+    ///
+    /// If `isPlanning` is true, only its definitions are evaluated, without side effects.
     init(_ program: Program, context: ProgramContext, isPlanning: Bool) throws(ProgramProblem) {
         var compiler = ProgramCompiler()
         do {
@@ -73,13 +77,13 @@ struct ProgramEvaluation: ~Copyable {
                 do throws(ProgramProblem) {
                     try self.define(form, options, at: range)
                 } catch {
-                    // It depends on what was left out; others may not.
+                    // This job depends on a skipped call, but other jobs may not.
                     guard self.machine.host.hasLeftOut else { throw error }
                     if self.unplanned == nil { self.unplanned = error }
                 }
             }
         }
-        // Others write to them, or earlier runs have.
+        // Start the actors even if no form used them, because other clients or earlier runs may send them messages.
         guard !isPlanning else { return }
         let end = self.context.source.bytes.count
         try self.startActors(before: SourceRange(start: end, end: end))
@@ -87,7 +91,7 @@ struct ProgramEvaluation: ~Copyable {
         try self.usingData { host throws(EvaluationError.Code) in try host.context.flushData() }
     }
 
-    /// Does something that belongs to no form.
+    /// Runs a store operation that belongs to no form.
     private mutating func usingData(
         _ body: (inout ProgramHost) throws(EvaluationError.Code) -> Void
     ) throws(ProgramProblem) {
@@ -101,7 +105,9 @@ struct ProgramEvaluation: ~Copyable {
         if isFunction || self.lackedGlobals.contains(name) { self.hasNewGlobals = true }
     }
 
-    /// Has the actors run that the program has defined: by now their functions are defined as well.
+    /// Starts the actors that the program has defined.
+    ///
+    /// By now, their functions are defined as well.
     private mutating func startActors(before range: SourceRange) throws(ProgramProblem) {
         let defined = self.machine.host.actors.definedActors
         let invariants = self.context.isSimulated ? self.machine.host.actors.definedInvariants : []
@@ -151,9 +157,9 @@ struct ProgramEvaluation: ~Copyable {
             let value = try self.machine.call(function)
             if isShown { self.machine.host.show(value) }
         } catch {
-            // Nothing went wrong, and no other form is evaluated.
+            // Cancellation is not an error, and no further form is evaluated.
             if error.code == .cancelled, self.context.wasCancelled { return }
-            // What was left out has no value, nor has what is made of it.
+            // A skipped call has no value, so errors in forms that depend on it are expected.
             if self.machine.host.hasLeftOut { return }
             throw self.problem(error)
         }
@@ -187,7 +193,9 @@ struct ProgramEvaluation: ~Copyable {
         }
     }
 
-    /// A program that defines one job and submits none means that one; one that has decided not to submit it doesn't.
+    /// Submits the job of a program that defines exactly one job and contains no submission.
+    ///
+    /// A program that submits jobs explicitly is left alone, even if it submitted none.
     mutating func submitOnlyJob() throws(ProgramProblem) {
         guard !self.submitsJobs, !self.context.hasSubmitted, !self.context.wasCancelled, !self.context.isSimulated
         else { return }
@@ -203,11 +211,11 @@ struct ProgramEvaluation: ~Copyable {
 
     private static let lookMilliseconds: Int64 = 250
 
-    /// Goes on for as long as the program may hear of nodes, or of changes to maps.
+    /// Handles events for as long as the program may be notified of membership changes or changes to maps.
     mutating func serve() throws(ProgramProblem) {
         guard !self.machine.host.cluster.forms.hooks.isEmpty || !self.machine.host.data.watches.isEmpty else { return }
         while !self.context.wasCancelled {
-            // Asked first: what actors did last is among the events then.
+            // Check this first, so that the actors' last changes are among the events handled below.
             let isOver =
                 self.machine.host.cluster.forms.hooks.isEmpty && !self.context.hasRunningJobs
                 && self.context.actors.leaveDataAlone(self.context)
@@ -229,7 +237,7 @@ struct ProgramEvaluation: ~Copyable {
         watch.close()
     }
 
-    /// - Returns: Whether there were any.
+    /// Passes new changes to a watch's function, and returns whether there were any.
     private mutating func answerChanges(_ number: Int) throws(EvaluationError) -> Bool {
         var watch = self.machine.host.data.watches[number]
         let range = watch.range
@@ -245,7 +253,7 @@ struct ProgramEvaluation: ~Copyable {
         return !changes.isEmpty
     }
 
-    /// Calls the functions that the program gave for what has happened.
+    /// Calls the program's handlers for the pending events.
     ///
     /// - Returns: Whether a watched map has changed.
     @discardableResult private mutating func answerEvents() throws(ProgramProblem) -> Bool {
@@ -290,7 +298,9 @@ struct ProgramEvaluation: ~Copyable {
         }
     }
 
-    /// What is wrong with the command line, or what people read: a job that failed has said where already.
+    /// Converts an error to a usage error or a human-readable failure.
+    ///
+    /// The message of a failed job already includes its location.
     private func problem(_ error: EvaluationError) -> ProgramProblem {
         if error == self.machine.host.jobs.failure { return .failed(error.code.message) }
         if case .unsetParameter = error.code { return .refused([error.diagnostic]) }

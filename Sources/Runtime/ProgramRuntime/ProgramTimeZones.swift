@@ -4,14 +4,14 @@ package import FluentSyntax
 internal import JobPlan
 internal import Platform
 
-/// Brings a program together with the time zones of the machine that runs it.
+/// Functions that load the time zones that a program needs from the machine that runs it.
 package enum ProgramTimeZones {
-    /// The number of strings that are tried as names of zones; about as many as fit into a submitted program.
+    /// The maximum number of strings that are tried as zone names, about as many as fit in a submitted program.
     private static let countLimit = 200_000
 
-    /// The zones that a program may ask for: those that are written in it or given as parameters.
+    /// Loads the zones that a program may use: those that appear in its source or in its parameters.
     ///
-    /// They are read once, and travel with its jobs, so that all workers have the same.
+    /// They are read once and sent with its jobs, so that all workers use the same rules.
     package static func load(for program: Program, parameters: [String: String]) -> TimeZones {
         let names = program.timeZoneNames
         guard names.areComputed || !names.written.isEmpty else { return TimeZones() }
@@ -25,7 +25,7 @@ package enum ProgramTimeZones {
         return TimeZones(data: data)
     }
 
-    /// What is wrong with the zones that a program names.
+    /// Returns the errors in the zones that a program names.
     package static func problems(in program: Program) -> [Diagnostic] {
         program.timeZoneNames.written.compactMap { name, range in
             guard TimeZones.offset(of: name) == nil else { return nil }

@@ -7,123 +7,138 @@ internal import Platform
 package import ServingService
 package import Telemetry
 
-/// How a program is to be run in this process: what the command line says.
+/// The options for running a program in this process, as given on the command line.
 package struct RunOptions: Sendable {
-    /// `-D name=value`: what `(param "name")` gives.
+    /// The parameters from `-D name=value`, which `(param "name")` returns.
     package var parameters: [String: String] = [:]
 
     package var settings = RunSettings()
 
-    /// Where its worker processes run; nil: on this machine.
+    /// The cluster on which worker processes run, or nil to run them on this machine.
     package var cluster: ClusterRunOptions?
 
-    /// Overrides `:memory`.
+    /// The memory limit, which overrides `:memory`.
     package var memoryBytes: Int64?
 
-    /// What each table of a job may take before it spills; nil: its part of the job's memory.
+    /// The memory that each table of a job may use before it spills, or nil for its share of the job's memory.
     package var tableBytes: Int64?
 
-    /// Earlier runs of the program, by the tickets of their sinks: what they wrote this one writes again.
+    /// The sink tickets of earlier runs of the program.
+    ///
+    /// This run may overwrite their output.
     package var ownOutputs: Set<String> = []
 
-    /// Off: lambdas run on the machine even where kernels could.
+    /// Whether kernels are used.
+    ///
+    /// If false, all lambdas run on the virtual machine.
     package var kernelsEnabled = true
 
-    /// Steps and bytes that one record may cost.
+    /// The maximum number of steps and bytes for processing one record.
     package var recordSteps = 100_000_000
     package var recordMemoryBytes: Int?
 
-    /// Where the spans of its jobs belong; nil: none are recorded.
+    /// The parent of the jobs' spans, or nil to record none.
     package var trace: SpanParent?
 
-    /// How streams are run.
+    /// The options for streams.
     package var streaming = StreamingOptions()
 
-    /// The cluster that the program's `cluster:` and `raft:` forms act on; nil: none before it joins one.
+    /// The cluster that the program's `cluster:` and `raft:` forms operate on, or nil if it has none until it joins
+    /// one.
     package var access: (any ClusterAccess)?
 
-    /// The exact data of that cluster; nil: the program has its own.
+    /// The transactional store of that cluster, or nil if the program has its own.
     package var data: (any DataLog)?
 
-    /// The services of the node that the program runs on; nil if it runs on none.
+    /// The services of the node that the program runs on, or nil if it does not run on a node.
     package var serving: ServingNodeService?
 
     /// Whether a service without `:tls` may listen beyond the loopback interface, if the program has no node.
     package var allowsInsecureServices = false
 
-    /// The store that jobs use in a worker process of a node, and the job of the cluster that the worker belongs to.
+    /// The store that jobs use in a worker process of a node, and the cluster job that the worker belongs to.
     package var jobData: (any DataLog)?
     package var clusterJob: UInt64?
 
-    /// The eventually consistent data of that cluster; nil if the program has its own.
+    /// The eventually consistent data of that cluster, or nil if the program has its own.
     package var eventual: (any EventualStore)?
 
-    /// Whether that cluster runs the program's jobs, not this process.
+    /// Whether the program's jobs run on that cluster instead of in this process.
     package var submitsJobs = false
 
-    /// How the program joins a cluster; nil: it runs on one.
+    /// The means by which the program joins a cluster, or nil if it already runs on one.
     package var joining: (any ClusterJoining)?
 
-    /// What the program's top level tells as the time, and makes identifiers of.
+    /// The sources of time and of random identifiers for the program's top level.
     package var clock: any WallClock = SystemWallClock()
     package var entropy: any Entropy = SystemEntropy()
 
-    /// Who runs the program's actors.
+    /// The location where the program's actors run.
     package var actors = ActorHome.process
 
-    /// Whether a program that isn't a job of its cluster ends the job that runs another version of its actors.
+    /// Whether a program that is not a cluster job replaces the job that runs another version of its actors.
     package var replacesActors = false
 
-    /// The one job that is meant; nil: the program runs as a whole.
+    /// The single job to run, or nil to run the whole program.
     package var only: SubmittedJob?
 
-    /// Supplies the streams to run instead of the program's forms, in the worker of a job whose manager evaluates them.
+    /// The source of the streams to run instead of the program's forms.
+    ///
+    /// It is set in the worker of a job whose manager evaluates the forms.
     var streamFeed: StreamFeed?
 
-    /// Whether values of the top level are printed.
+    /// Whether the values of top-level forms are printed.
     package var showsValues = false
 
-    /// Where spill files go; nil: `TMPDIR`, or `/var/tmp`.
+    /// The directory for spill files.
+    ///
+    /// If nil, `TMPDIR` or `/var/tmp` is used.
     package var spillDirectory: String?
 
-    /// Asked again and again while the program is evaluated: it is cancelled when nobody wants it any more.
+    /// A function that is polled while the program is evaluated.
+    ///
+    /// The program is cancelled when it returns false.
     package var isWanted: @Sendable () -> Bool = { true }
 
     package init() {}
 }
 
-/// What the command line says about streams.
+/// The command-line options for streams.
 package struct StreamingOptions: Sendable {
-    /// Where checkpoints live, a directory for each stream; nil: none are taken.
+    /// The directory for checkpoints, with a subdirectory for each stream, or nil to take no checkpoints.
     package var stateDirectory: String?
 
-    /// Milliseconds until a checkpoint that isn't complete is given up, and from the end of one to the next at least.
+    /// The timeout of a checkpoint, and the minimum pause between checkpoints, in milliseconds.
     package var checkpointTimeout: Int64 = 600_000
     package var minimumPause: Int64 = 0
 
-    /// Milliseconds after which a checkpoint overtakes what is on its way between stages; the largest number: never.
+    /// The milliseconds after which a checkpoint overtakes in-flight records between stages.
+    ///
+    /// `Int64.max` means never.
     package var alignmentTimeout: Int64 = 10_000
 
-    /// Is told of each checkpoint by its stream, number and digest when it is on the disk, and returns when it exists; nil:
-    /// it exists then.
+    /// A function that is called when a checkpoint is on disk, and returns when the checkpoint is committed.
+    ///
+    /// If nil, a checkpoint is committed as soon as it is on disk.
     package var agree: (@Sendable (_ stream: String, _ number: Int64, _ digest: UInt64) -> Void)?
 
-    /// Checkpoints that are kept.
+    /// The number of checkpoints to retain.
     package var retainedCheckpoints = 3
 
-    /// Whether to go on from the newest checkpoint.
+    /// Whether to resume from the newest checkpoint.
     package var resumes = false
 
-    /// The directory of a checkpoint to begin from, `…/checkpoint-N`, or one with a directory of such for each stream; nil: none.
+    /// The checkpoint to start from, if any: either `…/checkpoint-N`, or a directory with a subdirectory of checkpoints
+    /// for each stream.
     package var beginning: String?
 
     /// Whether all windows are fired when a stream is stopped.
     package var drains = false
 
-    /// Whether state that the program no longer has a use for may be dropped.
+    /// Whether state that the program no longer uses may be dropped.
     package var allowsDrop = false
 
-    /// Whether output that may have been delivered may be delivered again.
+    /// Whether output that may already have been delivered may be delivered again.
     package var allowsDuplicates = false
 
     package init() {}

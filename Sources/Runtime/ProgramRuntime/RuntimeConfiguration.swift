@@ -4,7 +4,7 @@ import JobsCore
 
 /// The connectors that this binary offers to programs.
 package struct RuntimeConfiguration: Sendable {
-    /// The connectors, with the settings that a program's parameters give.
+    /// A function that returns the connectors, configured with a program's parameters.
     package var connectors: @Sendable (_ parameters: [String: String]) -> any ConnectorResolver
     package var checking: any ConnectorChecking & Sendable
 

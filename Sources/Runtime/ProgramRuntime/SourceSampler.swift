@@ -3,11 +3,13 @@ internal import Engine
 package import FluentSyntax
 package import JobPlan
 
-/// Looks at the first records of files of JSON that a program reads; of tables the run says itself which columns they lack.
+/// A sampler that reads the first records of a program's JSON input files.
+///
+/// For tabular input, the run itself reports missing columns.
 package struct SourceSampler: RecordSampling {
     private let connectors: any ConnectorResolver
 
-    /// Bytes of a resource that are looked at.
+    /// The number of bytes that are sampled from a resource.
     private static let blockBytes = 256 << 10
     private static let lineBytesLimit = 16 << 20
 
@@ -17,7 +19,7 @@ package struct SourceSampler: RecordSampling {
 
     package func sample(_ source: ConnectorCall, _ format: RecordFormat) -> RecordSample? {
         guard source.name == "distributed-files", format == .json else { return nil }
-        // Files that are followed begin like others.
+        // A followed file is sampled from its start like any other file.
         let call = ConnectorCall(
             name: source.name,
             arguments: source.arguments,

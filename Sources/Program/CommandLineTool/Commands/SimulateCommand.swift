@@ -9,7 +9,7 @@ import Platform
 import ProgramRuntime
 import WireFormat
 
-/// `weir sim FILE.fl`: runs jobs and actors on a cluster that is simulated, and faulty.
+/// The command `weir sim FILE.fl`, which runs jobs and actors on a simulated cluster with injected faults.
 struct SimulateCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "sim",
@@ -68,7 +68,7 @@ struct SimulateCommand: ToolCommand {
     func perform(_ console: Console) -> CommandStatus {
         guard let checked = self.program.load(console) else { return .refused }
         var options = self.program.runOptions
-        // More than one subtask for each worker, and the same number on every machine.
+        // Use more than one subtask per worker, and the same number on every machine.
         options.settings.parallelism = options.settings.parallelism ?? 2 * self.workers
         let local = LocalProgram(
             checked.program,
@@ -101,7 +101,9 @@ struct SimulateCommand: ToolCommand {
 
     private static let jobRuns = 10
 
-    /// 32 bits are enough for other runs each time, and easy to type.
+    /// The seed of the first run.
+    ///
+    /// A random seed has 32 bits, which is enough to vary the runs and still easy to type.
     var firstSeed: UInt64 { self.seed ?? SystemEntropy().next() >> 32 }
 
     private func simulate(_ jobs: [JobSimulation], _ console: Console) -> CommandStatus {
@@ -143,7 +145,7 @@ extension JobSimulation.Trial {
         self.outcome.summary.state == .finished && (self.difference.isEmpty || self.difference.isRounding)
     }
 
-    /// Lines that are shown of each result.
+    /// The maximum number of missing lines, and of surplus lines, that are shown.
     private static let shownCount = 3
 
     fileprivate var text: String {

@@ -3,7 +3,7 @@ import ArgumentParser
 import ControlAPI
 import CoreTypes
 
-/// `weir trace ID`: where the time of a job went.
+/// The command `weir trace ID`, which shows where a job spent its time.
 struct TraceCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "trace",

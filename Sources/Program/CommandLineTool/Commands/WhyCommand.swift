@@ -9,7 +9,7 @@ import ServingCore
 import Storage
 import WireFormat
 
-/// `weir why DIR`: says why a stream is slow, late or stuck.
+/// The command `weir why DIR`, which explains why a stream is slow, late or stuck.
 struct WhyCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "why",
@@ -67,7 +67,7 @@ struct WhyCommand: ToolCommand {
         }
     }
 
-    /// Shows the streams of a job as whoever manages it sees them.
+    /// Shows the streams of a cluster job as reported by the node that manages the job.
     private func askCluster(_ console: Console) -> CommandStatus {
         var quiet = self.options
         quiet.json = false
@@ -75,7 +75,7 @@ struct WhyCommand: ToolCommand {
         case .failure(let problem): return problem.status
         case .success(let job):
             guard let progress = job.progress else {
-                // For programs there is an object for each stream, and none is known.
+                // JSON output has one object per stream, and no stream is known yet.
                 if self.options.json { console.note(job.text) } else { console.write(job.report.text) }
                 return .done
             }
@@ -107,10 +107,10 @@ struct WhyCommand: ToolCommand {
         return true
     }
 
-    /// Says what waits for the actors of a program, and what they didn't take; nothing where it has none.
+    /// Shows the pending messages and dead letters of a program's actors, if it has any actors.
     private func showActors(of program: String, _ console: Console) {
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
-        // Actors are known by the name of their program's file. A node of an older version has none.
+        // Actors are identified by their program's file name. Nodes of older versions have no actors.
         let name = URLText.encoded(program.split(separator: "/").last.map(String.init) ?? program)
         guard let answer = try? self.options.answer(.get, "/v1/actors?program=\(name)", as: Anything.self).text else {
             return
@@ -128,13 +128,13 @@ struct WhyCommand: ToolCommand {
         }
     }
 
-    /// Those of this directory, or of the directories in it.
+    /// Returns the stream status in this directory, or else the statuses in its subdirectories.
     private func statuses() throws(EnvironmentError) -> [StreamStatus] {
         let disk = LocalDisk()
         if let own = try StatusFile(disk: disk, directory: self.place).read() { return [own] }
         var found: [StreamStatus] = []
         for name in try disk.list(self.place).sorted() {
-            // What isn't a directory has no figures in it.
+            // Entries that are not directories contain no status file.
             guard let status = try? StatusFile(disk: disk, directory: "\(self.place)/\(name)").read() else {
                 continue
             }

@@ -7,7 +7,9 @@ import ProgramRuntime
 import SecureChannels
 import WorkerService
 
-/// `weir worker`: runs subtasks of one job for the process that coordinates it, which starts it.
+/// The command `weir worker`, which runs subtasks of one job.
+///
+/// The job's coordinator process starts it.
 struct WorkerCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "worker",
@@ -76,7 +78,7 @@ struct WorkerCommand: ToolCommand {
             manager: (self.manager.host, self.manager.port),
             host: self.listen,
             security: security,
-            // Nobody wants what still runs, and whoever comes next mustn't find it at work.
+            // Exit immediately: the remaining work is obsolete and must not overlap with that of the next worker.
             onEnd: { ProcessRank.endNow(code: 0) }
         )
         do {
@@ -100,14 +102,14 @@ struct WorkerCommand: ToolCommand {
 }
 
 extension WorkerCommand {
-    /// Runs all of a program with streams.
+    /// Runs a whole streaming program.
     private func runProgram(
         _ token: JobToken,
         keeping state: String,
         _ security: NodeTLS?,
         _ console: Console
     ) -> CommandStatus {
-        // Nobody reads the standard output of a worker: what streams print there is found in the log of the node.
+        // A worker's standard output is not read, so send what streams print to the node's log.
         ProcessRank.sendOutputToErrors()
         let session = ProgramSession(
             stateDirectory: state,
@@ -129,7 +131,9 @@ extension WorkerCommand {
     }
 }
 
-/// `HOST:PORT`, the host in brackets where it has colons itself.
+/// An address of the form `HOST:PORT`.
+///
+/// A host that contains colons is written in brackets.
 struct HostAddress: Hashable, Sendable {
     let host: String
     let port: Int

@@ -1,12 +1,14 @@
 import Synchronization
 
-/// What a command says, in the order in which it says it.
+/// The ordered output of a command.
 ///
-/// Keeps results, notes and progress bars from running into each other where they share a terminal.
+/// It keeps results, notes and progress bars from overwriting each other if they share a terminal.
 ///
-/// Isolation: any thread may call anything.
+/// Isolation: all methods are thread-safe.
 final class Console: Sendable {
-    /// Results that aren't written yet at most, unless they go to a terminal, which gets them line by line.
+    /// The maximum number of result bytes to buffer.
+    ///
+    /// Output to a terminal is written line by line instead.
     private static let pendingLimit = 64 * 1_024
 
     private let streams: any OutputStreams
@@ -15,7 +17,9 @@ final class Console: Sendable {
 
     private struct State {
         var pending: [UInt8] = []
-        /// Bars on the screen; the cursor stands at the beginning of the first.
+        /// The number of progress bars on the screen.
+        ///
+        /// The cursor is at the start of the first bar.
         var barCount = 0
         var outputFailure: OutputFailure?
     }
@@ -25,7 +29,7 @@ final class Console: Sendable {
         self.shape = shape
     }
 
-    /// Whether bars can be drawn.
+    /// Whether progress bars can be drawn.
     var showsBars: Bool { self.shape.isNotesTerminal }
 
     var columnCount: Int { self.shape.columnCount }
@@ -33,40 +37,46 @@ final class Console: Sendable {
     /// Whether notes may be coloured.
     var usesColor: Bool { self.shape.usesColor }
 
-    /// Nobody else writes to standard output from here on.
+    /// Reserves standard output for this console from now on.
     func reserveResults() { self.streams.reserveResults() }
 
-    /// Whether results go to a person.
+    /// Whether results are written to a terminal.
     var showsResults: Bool { self.shape.isResultsTerminal }
 
-    /// The first thing that went wrong with standard output, from which on nothing is written to it.
+    /// The first error on standard output.
+    ///
+    /// Nothing more is written there after an error.
     var outputFailure: OutputFailure? { self.state.withLock { $0.outputFailure } }
 
-    /// Writes a line of results, of which a terminal gets nothing that it would obey.
+    /// Writes a line of results.
+    ///
+    /// Control characters are escaped if the output is a terminal.
     func write(_ line: String) {
         self.write(line: Array((self.shape.isResultsTerminal ? PlainText.lines(line) : line).utf8))
     }
 
-    /// As ``write(_:)``, for whole lines, or nothing.
+    /// Writes complete lines like ``write(_:)``, or nothing if the text is empty.
     func write(text: String) {
         guard !text.isEmpty else { return }
         let bytes = Array((self.shape.isResultsTerminal ? PlainText.lines(text) : text).utf8)
         self.write(line: bytes.last == UInt8(ascii: "\n") ? Array(bytes.dropLast()) : bytes)
     }
 
-    /// Writes lines of results, those in red that say that something is wrong, where colours are on.
+    /// Writes lines of results.
+    ///
+    /// Lines that report a problem are red if colours are enabled.
     func write(_ text: MarkedText) {
         guard !text.lines.isEmpty else { return }
         self.write(line: Array(text.text(usesColor: self.shape.areResultsColored).utf8))
     }
 
-    /// As ``write(_:)``; on a terminal they take the place of everything that is there.
+    /// Writes lines like ``write(_:)``, but clears the screen first if the output is a terminal.
     func replace(_ text: MarkedText) {
         let start = self.shape.isResultsTerminal ? "\u{1B}[H\u{1B}[2J" : ""
         self.write(line: Array((start + text.text(usesColor: self.shape.areResultsColored)).utf8))
     }
 
-    /// Writes a line of results, given without its end.
+    /// Writes a line of results and appends a newline.
     func write(line: [UInt8]) {
         self.state.withLock { state in
             guard state.outputFailure == nil else { return }
@@ -76,24 +86,26 @@ final class Console: Sendable {
         }
     }
 
-    /// Says something to people: lines, given without the end of the last.
+    /// Writes a message for the user to standard error and appends a newline.
     ///
-    /// What a terminal would obey is shown as text.
+    /// Control characters are escaped.
     func note(_ text: String) {
         self.note(line: Array(PlainText.lines(text).utf8))
     }
 
-    /// As ``note(_:)``, for text that may not be UTF-8.
+    /// Writes a message like ``note(_:)``, but accepts text that is not valid UTF-8.
     func note(line: [UInt8]) {
         self.state.withLock { state in
-            // Results that were there before come before, also where both streams are one.
+            // Flush earlier results first, so that the order is kept if both streams go to the same file.
             self.flush(&state)
             self.erase(&state)
             self.writeNote(line + [UInt8(ascii: "\n")])
         }
     }
 
-    /// Replaces the bars on the screen, each shorter than a line of it.
+    /// Replaces the progress bars on the screen.
+    ///
+    /// Each bar must be shorter than the terminal's width.
     func draw(_ bars: [String]) {
         self.state.withLock { state in
             self.flush(&state)
@@ -106,7 +118,7 @@ final class Console: Sendable {
         }
     }
 
-    /// Writes what is pending and removes the bars.
+    /// Writes buffered results and removes the progress bars.
     func flush() {
         self.state.withLock { state in
             self.flush(&state)
@@ -132,7 +144,7 @@ final class Console: Sendable {
     }
 
     private func writeNote(_ bytes: [UInt8]) {
-        // Nobody is left to be told that standard error can't be written.
+        // A failure to write to standard error cannot be reported anywhere.
         try? self.streams.write(bytes, to: .notes)
     }
 }

@@ -1,4 +1,4 @@
-/// Lines for people, of which some say that something is wrong.
+/// Lines of human-readable text, some of which are marked as reporting a problem.
 struct MarkedText: Hashable, Sendable {
     struct Line: Hashable, Sendable {
         let text: String
@@ -9,7 +9,7 @@ struct MarkedText: Hashable, Sendable {
 
     init(_ text: String = "") { self.add(text) }
 
-    /// Adds the lines of a text, if it has any.
+    /// Appends the lines of a string, if it has any.
     mutating func add(_ text: String, isProblem: Bool = false) {
         self.lines += PlainText.lines(text).split(separator: "\n", omittingEmptySubsequences: false)
             .map { Line(text: String($0), isProblem: isProblem) }
@@ -18,7 +18,7 @@ struct MarkedText: Hashable, Sendable {
 
     mutating func add(_ text: MarkedText) { self.lines += text.lines }
 
-    /// Without an end of the last line.
+    /// Returns the text without a trailing newline.
     func text(usesColor: Bool = false) -> String {
         self.lines.map { $0.isProblem && usesColor ? "\u{1B}[31m\($0.text)\u{1B}[0m" : $0.text }
             .joined(separator: "\n")

@@ -1,9 +1,11 @@
-/// Where a program's bytes go.
+/// The destinations of a process's output.
 protocol OutputStreams: Sendable {
     /// Writes all of `bytes`.
     func write(_ bytes: [UInt8], to stream: OutputChannel) throws(OutputFailure)
 
-    /// Nobody else writes to standard output from here on: what jobs write there goes to standard error.
+    /// Reserves standard output for results.
+    ///
+    /// From then on, anything that jobs write there goes to standard error.
     func reserveResults()
 }
 
@@ -12,31 +14,33 @@ extension OutputStreams {
 }
 
 enum OutputChannel: Hashable, Sendable {
-    /// Standard output: results, and only those.
+    /// Standard output, which carries only results.
     case results
-    /// Standard error: everything that is said to people.
+    /// Standard error, which carries all messages for the user.
     case notes
 }
 
-/// Why something couldn't be written.
+/// An error that occurred while writing output.
 struct OutputFailure: Error, Hashable, Sendable {
-    /// Whoever read it has gone away, as `head` does.
+    /// Whether the reader has closed the pipe, as `head` does.
     let isBrokenPipe: Bool
     let message: String
 }
 
-/// What is at the other end.
+/// The properties of the terminals, if any, that the output streams are connected to.
 protocol ConsoleShape: Sendable {
     var isResultsTerminal: Bool { get }
     var isNotesTerminal: Bool { get }
 
-    /// Of the terminal behind standard error, now: windows change their size.
+    /// The current width of the terminal on standard error.
+    ///
+    /// It changes when the window is resized.
     var columnCount: Int { get }
 
-    /// Whether colours are wanted there.
+    /// Whether colours are enabled on standard error.
     var usesColor: Bool { get }
 
-    /// Whether they are wanted on standard output.
+    /// Whether colours are enabled on standard output.
     var areResultsColored: Bool { get }
 }
 

@@ -1,9 +1,9 @@
-/// Text from elsewhere, in which nothing is left that a terminal would obey: such characters are shown as `\u{1b}`.
+/// Functions that make untrusted text safe for a terminal by escaping control characters, as in `\u{1b}`.
 enum PlainText {
-    /// One line, whatever the text has: a name can't look like another line of a list.
+    /// Escapes all control characters, including newlines, so that a name cannot pose as another line of a list.
     static func line(_ text: String) -> String { self.cleaned(text) { _ in false } }
 
-    /// Lines and tabs stay.
+    /// Escapes control characters except newlines and tabs.
     static func lines(_ text: String) -> String { self.cleaned(text) { $0 == "\n" || $0 == "\t" } }
 
     private static func cleaned(_ text: String, where isKept: (Unicode.Scalar) -> Bool) -> String {
@@ -19,7 +19,7 @@ enum PlainText {
         return result
     }
 
-    /// Control characters, and those that change the order in which a line is shown.
+    /// Returns whether a scalar is a control character or changes the direction of text.
     private static func isObeyed(_ scalar: Unicode.Scalar) -> Bool {
         switch scalar.value {
         case 0..<0x20, 0x7F..<0xA0, 0x2028, 0x2029, 0x202A...0x202E, 0x2066...0x2069: true

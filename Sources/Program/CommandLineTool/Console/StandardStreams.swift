@@ -3,9 +3,9 @@ private import Glibc
 import Platform
 import Synchronization
 
-/// The process's own streams.
+/// The standard output and standard error of this process.
 struct StandardStreams: OutputStreams {
-    /// Where results go.
+    /// The file descriptor to which results are written.
     private static let results = Atomic<Int32>(STDOUT_FILENO)
 
     func reserveResults() { Self.results.store(ProcessOutput.takeOutput(), ordering: .relaxed) }
@@ -26,12 +26,12 @@ struct StandardStreams: OutputStreams {
         }
     }
 
-    /// Waits until writing may be tried again, or throws because it makes no sense.
+    /// Waits until the write can be retried, or throws if the error is permanent.
     private func wait(for descriptor: Int32, code: Int32) throws(OutputFailure) {
         switch code {
         case EINTR: return
         case EAGAIN:
-            // Somebody made the other end non-blocking: terminals shared with such programs are.
+            // Another program that shares the terminal may have made the descriptor non-blocking.
             var request = pollfd(fd: descriptor, events: Int16(POLLOUT), revents: 0)
             unsafe poll(&request, 1, -1)
         default:
@@ -42,12 +42,12 @@ struct StandardStreams: OutputStreams {
     }
 }
 
-/// The process's own terminals.
+/// The terminals of this process.
 struct StandardShape: ConsoleShape {
     let isResultsTerminal = Terminal.standardOutput().isTerminal
     let isNotesTerminal = Terminal.standardError().isTerminal
 
-    /// A terminal that knows colours, and a person who hasn't asked for none.
+    /// Whether standard error is a colour terminal and the user has not disabled colours.
     ///
     /// Source: no-color.org.
     var usesColor: Bool { self.isNotesTerminal && Self.wantsColor }

@@ -3,21 +3,23 @@ import FluentSyntax
 import JobPlan
 import ProgramRuntime
 
-/// A program that was read and checks.
+/// A program that has been read and has passed the checks.
 struct CheckedFile: Sendable {
     let source: SourceFile
     let program: Program
 
-    /// What was found nevertheless.
+    /// The warnings that the checks produced.
     let warnings: DiagnosticReport
 
-    /// Why there is none.
+    /// The reason why a program could not be loaded.
     enum Problem: Error, Sendable {
         case unreadable(ProgramFileError)
         case wrong(DiagnosticReport)
     }
 
-    /// `parameters`: Those of the command line.
+    /// Reads and checks a program.
+    ///
+    /// `parameters` are the parameters from the command line.
     static func load(_ path: String, parameters: [String: String] = [:]) throws(Problem) -> CheckedFile {
         do {
             return try self.load(ProgramFile.read(path), parameters: parameters)
@@ -49,10 +51,11 @@ struct CheckedFile: Sendable {
         }
     }
 
-    /// Checks a program, the calls of this build's connectors included.
+    /// Checks a program, including its calls to the connectors of this build.
     ///
-    /// `defaults`: The settings of connectors that a run would be given, to warn of those that it would miss; nil: the run
-    /// itself says so.
+    /// `defaults` are the connector settings that a run would receive, and are used to warn about missing settings. If
+    /// it is
+    /// nil, the run itself reports them.
     static func check(
         _ source: SourceFile,
         defaults: [String: String]? = nil,
@@ -73,7 +76,7 @@ struct CheckedFile: Sendable {
         return CheckedProgram(program: program, diagnostics: diagnostics)
     }
 
-    /// As ``load(_:)``, and says what is wrong.
+    /// Loads a program like ``load(_:)`` and prints any errors and warnings.
     static func load(_ path: String, parameters: [String: String] = [:], console: Console) -> CheckedFile? {
         do {
             let file = try self.load(path, parameters: parameters)

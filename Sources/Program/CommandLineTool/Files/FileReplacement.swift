@@ -3,17 +3,17 @@ private import Glibc
 import PathCalls
 import Platform
 
-/// Gives a file other contents, all at once.
+/// Atomic replacement of a file's contents.
 enum FileReplacement {
-    /// Writes `bytes` beside the file, then puts them in its place with its permissions.
+    /// Writes `bytes` to a temporary file with the same permissions and renames it over the file.
     ///
-    /// Where `path` is a symbolic link, what it leads to is replaced.
+    /// If `path` is a symbolic link, its target is replaced.
     ///
-    /// - Throws: The file is as it was.
+    /// - Throws: An error if the file cannot be replaced. The file is then unchanged.
     static func write(_ bytes: [UInt8], to path: String) throws(ProgramFileError) {
         let target = PathCalls.real(path) ?? path
         guard let mode = PathCalls.permissions(target) else { throw ProgramFileError(.last("look at '\(path)'")) }
-        // The process's number keeps two of them apart; a file that a killed one left is written over.
+        // The process ID keeps concurrent processes apart. A file left by a killed process is overwritten.
         let temporary = "\(target).weir-\(getpid())"
         let flags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW
         let descriptor = PathCalls.open(temporary, flags, 0o600)
@@ -29,7 +29,7 @@ enum FileReplacement {
         }
     }
 
-    /// Writes everything, makes it durable and closes the file.
+    /// Writes all bytes, syncs the file to disk and closes it.
     private static func fill(
         _ descriptor: Int32,
         with bytes: [UInt8],

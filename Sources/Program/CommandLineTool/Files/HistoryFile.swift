@@ -1,20 +1,21 @@
 import Engine
 import Environment
 
-/// What clients asked of a store and were told, as JSON lines in the order in which it happened.
+/// A history of client requests to a store and their responses, as JSON lines in chronological order.
 ///
-/// Each is an object with `process` (whatever names one), `type` (`invoke`, `ok`, `fail` or `info`), `f`, `key` (anything;
-/// nothing if there is only one) and `value`. `fail` says that an operation certainly had no effect; `info`, or no second
-/// line, that nobody knows. The first `f` that is known decides what the history is about. Lines with another one, such as
-/// a nemesis writes, are skipped and counted.
+/// Each line is an object with `process` (any value that identifies a process), `type` (`invoke`, `ok`, `fail` or
+/// `info`), `f`, `key` (any value; omitted if there is only one key) and `value`. `fail` means that the operation
+/// definitely had no effect. `info`, or a missing second line, means that the outcome is unknown. The first recognised
+/// `f` determines the kind of history. Lines with any other `f`, such as those that a nemesis writes, are skipped and
+/// counted.
 struct HistoryFile: ~Copyable {
-    /// What a history is about.
+    /// The kind of object that a history describes.
     enum Form {
         case registers
         case transactions
         case queues
 
-        /// What `f` is, as a sentence's end.
+        /// The end of a sentence that states that `f` is none of this form's functions.
         var functions: String {
             switch self {
             case .registers: "is neither \"read\" nor \"write\" nor \"cas\""
@@ -24,10 +25,10 @@ struct HistoryFile: ~Copyable {
         }
     }
 
-    /// Bytes of a line at most.
+    /// The maximum length of a line, in bytes.
     static let lineLimit = 1 << 20
 
-    /// Operations on registers or queues at most.
+    /// The maximum number of operations on registers or queues.
     static let operationsLimit = 10_000_000
 
     private static let arenaLimit = 64 << 20
@@ -38,14 +39,16 @@ struct HistoryFile: ~Copyable {
     private(set) var transactions = TransactionHistoryReader()
     private(set) var queues = QueueHistoryReader()
 
-    /// Lines that say something else than what is judged.
+    /// The number of lines that were skipped because their operation is not checked.
     private(set) var skippedCount = 0
 
     var form: Form { self.knownForm ?? .registers }
 
     init() {}
 
-    /// Takes the next line; lines are numbered from 1.
+    /// Processes the next line.
+    ///
+    /// Lines are numbered from 1.
     mutating func take(_ line: [UInt8], number: Int) throws(HistoryFileError) {
         guard line.contains(where: { $0 != UInt8(ascii: " ") && $0 != UInt8(ascii: "\r") }) else { return }
         self.arena.reset()
@@ -90,22 +93,24 @@ extension HistoryLine.Function {
     }
 }
 
-/// Who waits for which answer.
+/// The processes of a history and the operation for which each awaits a response.
 struct WaitingProcesses {
-    /// The JSON texts that name them.
+    /// The JSON text that identifies each process.
     private(set) var names = ValueNumbers()
 
-    /// By process, the number of what it asked for.
+    /// The number of the pending operation of each process.
     private var questions: [Int: Int] = [:]
 
-    /// A process asks; what it still waits for will never be known.
+    /// Records an invocation.
+    ///
+    /// If the process already has a pending operation, the outcome of that operation remains unknown.
     mutating func ask(_ question: Int, _ line: HistoryLine) throws(HistoryFileError) -> Int {
         let process = try self.number(of: line)
         self.questions[process] = question
         return process
     }
 
-    /// What the process of a line had asked for.
+    /// Removes and returns the pending operation of the line's process.
     mutating func answer(_ line: HistoryLine) throws(HistoryFileError) -> Int {
         let process = try self.number(of: line)
         guard let question = self.questions.removeValue(forKey: process) else {

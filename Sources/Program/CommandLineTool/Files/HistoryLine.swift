@@ -1,6 +1,6 @@
 import Engine
 
-/// Why a line of a history can't be read.
+/// An error in a line of a history.
 struct HistoryFileError: Error, Hashable, Sendable, CustomStringConvertible {
     let line: Int
     let reason: String
@@ -8,19 +8,21 @@ struct HistoryFileError: Error, Hashable, Sendable, CustomStringConvertible {
     var description: String { "line \(self.line): \(self.reason)" }
 }
 
-/// The fields of a line of a history that count; its values live as long as the line.
+/// The relevant fields of a line of a history.
+///
+/// Its values are valid only while the line is being processed.
 struct HistoryLine {
     enum Event: String {
-        /// A process asks.
+        /// A process invokes an operation.
         case invoke
         case ok
-        /// It certainly had no effect.
+        /// The operation definitely had no effect.
         case fail
-        /// Nobody knows.
+        /// The outcome is unknown.
         case info
     }
 
-    /// What is asked for.
+    /// The kind of operation.
     enum Function: String {
         case read, write, cas
         case txn
@@ -34,7 +36,7 @@ struct HistoryLine {
     let key: Value
     let value: Value
 
-    /// Nil for a function that isn't judged.
+    /// Parses a line, or returns nil if its function is not one that is checked.
     init?(_ object: Value, number: Int) throws(HistoryFileError) {
         guard object.has(.map) else { throw HistoryFileError(line: number, reason: "expected an object") }
         var (process, event, function): (Value?, Value?, Value?)
@@ -78,7 +80,9 @@ struct HistoryLine {
 
     func error(_ reason: String) -> HistoryFileError { HistoryFileError(line: self.number, reason: reason) }
 
-    /// A value's JSON text: equal values have equal texts.
+    /// Returns the JSON text of a value.
+    ///
+    /// Equal values have equal text.
     func text(of value: Value) throws(HistoryFileError) -> String {
         var buffer = ByteBuffer()
         var json = ValueJSON(byteLimit: HistoryFile.lineLimit)

@@ -3,7 +3,7 @@ private import Glibc
 import PathCalls
 import Platform
 
-/// A file of lines that is read once from its beginning, a block at a time.
+/// A reader that reads the lines of a file sequentially, one block at a time.
 struct LineFile: ~Copyable {
     private static let blockBytes = 256 << 10
 
@@ -11,13 +11,13 @@ struct LineFile: ~Copyable {
     private let descriptor: Int32
     private let isOwned: Bool
 
-    /// Bytes of a line at most.
+    /// The maximum length of a line, in bytes.
     private let lineLimit: Int
     private var block: [UInt8] = []
     private var position = 0
     private var isAtEnd = false
 
-    /// `path` may be `-` for standard input.
+    /// Opens a file, or standard input if `path` is `-`.
     init(_ path: String, lineLimit: Int) throws(EnvironmentError) {
         let isStandardInput = path == ProgramFile.standardInput
         self.name = isStandardInput ? "<input>" : path
@@ -31,7 +31,7 @@ struct LineFile: ~Copyable {
         if self.isOwned { close(self.descriptor) }
     }
 
-    /// The next line without its end; nil behind the last one.
+    /// Returns the next line without its newline, or nil at the end of the file.
     mutating func next() throws(EnvironmentError) -> [UInt8]? {
         var searched = self.position
         while true {

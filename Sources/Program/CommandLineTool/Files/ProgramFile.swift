@@ -4,12 +4,14 @@ private import Glibc
 import PathCalls
 import Platform
 
-/// Reads the files that users name.
+/// Functions that read the program files specified by users.
 enum ProgramFile {
-    /// A program is written by a person: whatever is larger isn't one.
+    /// The maximum size of a program.
+    ///
+    /// Programs are written by hand, so a larger file is not a program.
     static let bytesLimit = 16 << 20
 
-    /// Stands for standard input.
+    /// The path that denotes standard input.
     static let standardInput = "-"
 
     /// Reads the program at a path, or from ``standardInput``.
@@ -26,7 +28,9 @@ enum ProgramFile {
         return SourceFile(name: name, bytes: bytes)
     }
 
-    /// No text has a zero, and what isn't text has one soon.
+    /// The number of leading bytes that are searched for a zero byte.
+    ///
+    /// Text contains none, and binary files usually have one near the start.
     private static let sampleBytes = 8 << 10
 
     private static func read(_ descriptor: Int32, name: String) throws(ProgramFileError) -> [UInt8] {
@@ -59,7 +63,7 @@ enum ProgramFile {
     }
 }
 
-/// Why a file can't be read or replaced: the text for people.
+/// An error in reading or replacing a file, with a human-readable message.
 struct ProgramFileError: Error, Hashable, Sendable {
     let message: String
 

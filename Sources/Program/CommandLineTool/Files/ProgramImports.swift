@@ -3,7 +3,7 @@ import FluentSyntax
 import PathCalls
 import Platform
 
-/// Reads the files that a program imports.
+/// Functions that read the files that a program imports.
 enum ProgramImports {
     /// Returns the program with its imports bundled, or the errors that prevent that.
     ///
@@ -21,7 +21,9 @@ enum ProgramImports {
         }
     }
 
-    /// The identity of a file is its real path, so an importer that is a symbolic link is resolved first.
+    /// Loads an imported file.
+    ///
+    /// A file is identified by its real path, so an importer that is a symbolic link is resolved first.
     private static func load(
         _ path: String,
         _ importer: ImportBundler.File,
@@ -49,7 +51,7 @@ enum ProgramImports {
         }
     }
 
-    /// The part of a path up to and including its last slash.
+    /// Returns the part of a path up to and including its last slash.
     private static func directory(of path: String) -> String {
         path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
     }

@@ -1,21 +1,25 @@
 import Engine
 import Linearizability
 
-/// Reads the lines of queues: `enqueue` with a value, and `dequeue`, whose answer has one, or null where there was none.
+/// A reader for queue histories.
 ///
-/// `key` names the queue.
+/// An `enqueue` has a value. The response to a `dequeue` has a value, or null if the queue was empty. `key` identifies
+/// the
+/// queue.
 struct QueueHistoryReader {
     private(set) var keys = ValueNumbers()
     private(set) var values = ValueCodes()
     private(set) var processes = WaitingProcesses()
 
-    /// Nil where one failed.
+    /// The operations so far, with nil for each one that failed.
     private var recorded: [QueueOperation?] = []
 
-    /// By value of a queue, the line in which it was first enqueued.
+    /// The line on which each value of each queue was first enqueued.
     private var enqueues: [ListValue: Int] = [:]
 
-    /// The operations, in the order in which they began; times are lines.
+    /// The operations in order of invocation.
+    ///
+    /// Their times are line numbers.
     var operations: [QueueOperation] { self.recorded.compactMap(\.self) }
 
     mutating func take(_ line: HistoryLine) throws(HistoryFileError) {

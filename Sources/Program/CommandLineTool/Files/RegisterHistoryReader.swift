@@ -1,19 +1,24 @@
 import Engine
 import Linearizability
 
-/// Reads the lines of registers: `read`, `write` or `cas`, whose value is what was read or written, or `[expected, new]`.
+/// A reader for register histories.
 ///
-/// Null is the value of a key that was never written.
+/// The value of a `read` or `write` is the value read or written, and that of a `cas` is `[expected, new]`. A key that
+/// was never written has the value null.
 struct RegisterHistoryReader {
-    /// By number, 0 is null.
+    /// The numbered values.
+    ///
+    /// Number 0 is null.
     private(set) var values = ValueNumbers(["null"])
     private(set) var keys = ValueNumbers()
     private(set) var processes = WaitingProcesses()
 
-    /// Nil where one failed.
+    /// The operations so far, with nil for each one that failed.
     private var recorded: [HistoryOperation?] = []
 
-    /// The operations, in the order in which they began; times are lines.
+    /// The operations in order of invocation.
+    ///
+    /// Their times are line numbers.
     var operations: [HistoryOperation] { self.recorded.compactMap(\.self) }
 
     mutating func take(_ line: HistoryLine) throws(HistoryFileError) {
@@ -88,7 +93,7 @@ struct RegisterHistoryReader {
 }
 
 extension HistoryOperation.Action {
-    /// As a history's `f` says it.
+    /// The name of the action in the field `f` of a history.
     var name: String {
         switch self {
         case .read: "read"
@@ -97,7 +102,7 @@ extension HistoryOperation.Action {
         }
     }
 
-    /// The value of an operation that changes something, as its lines have it; nil for a read.
+    /// Returns the value of a modifying operation as it appears in the history, or nil for a read.
     fileprivate func writtenText(_ values: ValueNumbers) -> String? {
         switch self {
         case .read: nil

@@ -3,18 +3,22 @@ import Foundation
 import Platform
 import Synchronization
 
-/// A snapshot of the data on its way to a file, which gets its name when it is complete.
+/// A file that receives a snapshot of the store.
 ///
-/// Isolation: any thread; one at a time takes what comes.
+/// It has a temporary name until it is complete.
+///
+/// Isolation: any thread may call it, and writes are serialised.
 final class SnapshotFile: Sendable {
     private struct State {
         var problem: EnvironmentError?
 
-        /// The last bytes that came: where it is complete, the line that says so.
+        /// The last bytes received.
+        ///
+        /// In a complete snapshot, they contain the end marker.
         var tail: [UInt8] = []
     }
 
-    /// Of the last line; longer than it ever is.
+    /// An upper bound on the length of the last line, in bytes.
     private static let tailBytes = 64
 
     private let path: String
@@ -23,7 +27,9 @@ final class SnapshotFile: Sendable {
     private let file: any DiskFile
     private let state = Mutex(State())
 
-    /// Nobody else may read it: it holds all that programs know.
+    /// Creates the temporary file.
+    ///
+    /// Only its owner can read it, because it contains the data of all programs.
     init(_ path: String) throws(EnvironmentError) {
         self.path = path
         self.temporaryPath = "\(path).weir-\(ProcessInfo.processInfo.processIdentifier)"
@@ -41,10 +47,10 @@ final class SnapshotFile: Sendable {
         }
     }
 
-    /// Gives the file its name.
+    /// Syncs the file and renames it to its final name.
     ///
-    /// - Returns: How many entries it has; nil where the end is missing.
-    /// - Throws: It couldn't be written.
+    /// - Returns: The number of entries, or nil if the end marker is missing.
+    /// - Throws: An error if the file could not be written.
     func finish() throws(EnvironmentError) -> Int? {
         let (problem, tail) = self.state.withLock { ($0.problem, $0.tail) }
         if let problem { throw problem }
@@ -54,13 +60,13 @@ final class SnapshotFile: Sendable {
         return count
     }
 
-    /// Forgets what was written.
+    /// Removes the temporary file.
     func discard() { try? self.disk.remove(self.temporaryPath) }
 }
 
 /// The last line of a snapshot: `{"end":12}`.
 enum SnapshotEnd {
-    /// How many entries a snapshot has that ends so; nil where this isn't its end.
+    /// Returns the entry count from the end marker, or nil if the bytes do not end with one.
     static func count(in bytes: [UInt8]) -> Int? {
         let text = String(decoding: bytes, as: UTF8.self)
         guard let line = text.split(separator: "\n").last, line.hasPrefix("{\"end\":"), line.hasSuffix("}") else {

@@ -1,10 +1,10 @@
 import Engine
 import Linearizability
 
-/// Reads the lines of transactions over lists.
+/// A reader for histories of transactions on lists.
 ///
-/// `f` is `txn`, and the value a list of `["append", KEY, VALUE]` and `["read", KEY, LIST]`, which Jepsen calls `r`. An answer
-/// has the lists that were read, or null where nothing was ever appended.
+/// `f` is `txn`, and the value is a list of `["append", KEY, VALUE]` and `["read", KEY, LIST]` (Jepsen calls the latter
+/// `r`). A response contains the lists that were read, with null for a key to which nothing was ever appended.
 struct TransactionHistoryReader {
     private(set) var history = TransactionHistory()
     private(set) var keys = ValueNumbers()

@@ -1,21 +1,27 @@
 import Engine
 
-/// Numbers for JSON values, in the order in which they came: those with the same text have the same, and no others.
+/// A table that numbers JSON values in order of first appearance.
+///
+/// Two values have the same number if and only if they have the same text.
 struct ValueNumbers {
-    /// The JSON text of each.
+    /// The JSON text of each value.
     private(set) var texts: [String]
     private var integers: [Int64: Int] = [:]
 
-    /// By JSON text; strings by their bytes behind a quote.
+    /// The numbers of non-integer values, keyed by JSON text.
+    ///
+    /// The key of a string is a quote followed by its bytes.
     private var others: [[UInt8]: Int]
 
-    /// `words`: JSON texts of the first values, which are neither integers nor strings.
+    /// Creates a table whose first values have the JSON text in `words`.
+    ///
+    /// They must be neither integers nor strings.
     init(_ words: [String] = []) {
         self.texts = words
         self.others = Dictionary(words.enumerated().map { (Array($0.element.utf8), $0.offset) }) { first, _ in first }
     }
 
-    /// The number of a value of a line, which is new where the value is.
+    /// Returns the number of a value, and assigns one if the value is new.
     mutating func number(of value: Value, _ line: HistoryLine) throws(HistoryFileError) -> Int {
         if value.has(.integer) {
             if let known = self.integers[value.integer] { return known }
@@ -33,7 +39,9 @@ struct ValueNumbers {
     }
 }
 
-/// Integers that stand for JSON values: most integers for themselves, everything else for a number below them.
+/// An encoding of JSON values as integers.
+///
+/// Most integers encode themselves, and all other values get codes below that range.
 struct ValueCodes {
     private static let firstInteger = Int64.min + (1 << 32)
 
@@ -44,7 +52,7 @@ struct ValueCodes {
         return Int64.min + Int64(try self.others.number(of: value, line))
     }
 
-    /// The JSON text of a value.
+    /// Returns the JSON text of the value with the given code.
     func text(of code: Int64) -> String {
         code >= Self.firstInteger ? String(code) : self.others.texts[Int(code - Int64.min)]
     }

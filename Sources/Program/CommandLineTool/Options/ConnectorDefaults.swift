@@ -1,8 +1,10 @@
 import Platform
 
-/// Settings of connectors that the command line or the environment gives.
+/// The connector settings that come from the command line or the environment.
 enum ConnectorDefaults {
-    /// Variables and the settings that they are: `-D` goes before them.
+    /// The environment variables and the settings that they provide.
+    ///
+    /// `-D` takes precedence over them.
     private static let variables = [
         ("WEIR_KAFKA_BROKERS", "kafka.brokers"),
         ("WEIR_KAFKA_SECURITY_PROTOCOL", "kafka.security.protocol"),
@@ -12,7 +14,7 @@ enum ConnectorDefaults {
         ("WEIR_KAFKA_SSL_CA_LOCATION", "kafka.ssl.ca.location"),
     ]
 
-    /// Those of the environment, and of `-D` the ones whose names have a dot.
+    /// Returns the settings from the environment and from the `-D` parameters whose names contain a dot.
     static func values(_ parameters: [String: String]) -> [String: String] {
         var values: [String: String] = [:]
         for (variable, name) in self.variables {

@@ -4,7 +4,7 @@ import ConnectorCatalog
 import ConnectorKit
 import ProgramRuntime
 
-/// How `weir run` is given a broker of its own.
+/// The options that give `weir run` its own development broker.
 struct DevelopmentOptions: ParsableArguments {
     @Flag(help: "Start a development broker for this run (in memory, at least once), and use it as kafka.brokers.")
     var devBroker = false
@@ -25,14 +25,14 @@ struct DevelopmentOptions: ParsableArguments {
         }
     }
 
-    /// The options that were given, as they are written.
+    /// The names of the options that were given, as written on the command line.
     var givenNames: [String] {
         (self.devBroker ? ["--dev-broker"] : []) + (self.fill.isEmpty ? [] : ["--fill"])
     }
 
-    /// Starts the broker, fills it, and makes a run use it.
+    /// Starts and fills the broker, and configures the run to use it.
     ///
-    /// - Returns: Nil where none is wanted; otherwise the broker lives as long as this does.
+    /// - Returns: A handle that keeps the broker running, or nil if no broker was requested.
     func start(_ options: inout RunOptions, _ console: Console) throws(ConnectorError) -> DevelopmentRun? {
         guard self.devBroker else { return nil }
         if options.streaming.resumes {

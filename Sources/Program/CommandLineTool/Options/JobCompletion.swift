@@ -3,19 +3,25 @@ import ArgumentParser
 import ControlAPI
 import Foundation
 
-/// What a shell offers for a job: the ids that the cluster knows, the newest first.
+/// Shell completion for job IDs.
+///
+/// It offers the cluster's jobs, newest first.
 enum JobCompletion {
     static let kind = CompletionKind.custom { words, _, prefix in JobCompletion.ids(words, prefix) }
 
-    /// The same where a directory may be named too.
+    /// Completion for an argument that is either a job ID or a directory.
     static let kindOrDirectory = CompletionKind.custom { words, _, prefix in
         JobCompletion.ids(words, prefix) + JobCompletion.directories(prefix)
     }
 
-    /// A shell that waits for longer seems to hang.
+    /// The request timeout.
+    ///
+    /// With a longer one, the shell would appear to hang.
     private static let seconds: Int64 = 2
 
-    /// More than these help nobody.
+    /// The maximum number of completions.
+    ///
+    /// A longer list would not be useful.
     private static let limit = 100
 
     private struct Job: Decodable { let id: String }

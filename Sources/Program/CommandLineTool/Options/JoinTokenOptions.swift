@@ -4,7 +4,7 @@ import Credentials
 import JobPlan
 import WireFormat
 
-/// How a join token is made and shown.
+/// The options for creating and printing a join token.
 struct JoinTokenOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp("How long the token can be used. (default: 24h)", valueName: "time"),
@@ -15,7 +15,7 @@ struct JoinTokenOptions: ParsableArguments {
     @Flag(help: "Print one object.")
     var json = false
 
-    /// A token, and until when it can be used, in milliseconds since 1970.
+    /// A token and its expiry time, in milliseconds since 1970.
     struct IssuedToken {
         let token: JoinToken
         let expiresAt: Int64
@@ -23,7 +23,7 @@ struct JoinTokenOptions: ParsableArguments {
 
     private static let lifetimeDefault: Int64 = 24 * 3_600_000
 
-    /// Makes a token, of which the node keeps the digest.
+    /// Creates a token and stores its digest on the node.
     func make(
         in store: CredentialsStore,
         for authority: AuthorityCertificate,
@@ -37,7 +37,9 @@ struct JoinTokenOptions: ParsableArguments {
         return IssuedToken(token: token, expiresAt: expiresAt)
     }
 
-    /// The token alone goes to standard output, so that a script can take it from there.
+    /// Prints a token.
+    ///
+    /// Only the token goes to standard output, so that a script can capture it.
     func show(_ issued: IssuedToken, of credentials: NodeCredentials, console: Console) {
         let identity = credentials.identity
         guard !self.json else {

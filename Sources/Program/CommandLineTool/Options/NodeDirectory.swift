@@ -1,6 +1,6 @@
 import ArgumentParser
 
-/// Where a node of a cluster keeps what belongs to it; the same for all commands that concern one.
+/// The option for a node's data directory, shared by all commands that operate on a node.
 struct NodeDirectory: ParsableArguments {
     @Option(name: .customLong("data"), help: ArgumentHelp("The directory of the node's data.", valueName: "dir"))
     var path = "weir-data"

@@ -5,9 +5,10 @@ import Foundation
 import Platform
 import Yams
 
-/// The options of `weir node` from where they come: the command line, variables, a YAML file, in this order.
+/// The options of `weir node`, taken from the command line, environment variables and a YAML file, in that order of
+/// precedence.
 struct NodeSettings {
-    /// Where a value comes from.
+    /// The source of a value.
     enum Origin: Hashable {
         case commandLine
         case variable(String)
@@ -27,25 +28,30 @@ struct NodeSettings {
     struct Setting: Hashable {
         let option: NodeOption
 
-        /// None where the option isn't set and has no default; several where it may be repeated.
+        /// The option's values.
+        ///
+        /// The array is empty if the option is unset and has no default, and may have several values if the option is
+        /// repeatable.
         let values: [String]
         let origin: Origin
     }
 
-    /// In the order in which the help names them.
+    /// The settings, in the order in which the help lists them.
     let settings: [Setting]
 
     static let fileOption = "config"
     private static let variablePrefix = "WEIR_NODE_"
 
-    /// What the systemd unit puts on the command line.
+    /// The suffix of the variable whose value the systemd unit passes on the command line.
     private static let argumentsVariable = "OPTIONS"
     private static let fileBytesLimit = 1 << 20
 
+    /// Collects the settings from all sources.
+    ///
     /// - Parameters:
-    ///   - arguments: Those behind `node`.
-    ///   - variables: Those of the process, by name; empty ones aren't set.
-    /// - Throws: The file can't be read, or has what no option is called.
+    ///   - arguments: The arguments after `node`.
+    ///   - variables: The environment variables, by name. Empty variables are treated as unset.
+    /// - Throws: An error if the file cannot be read or contains an unknown option.
     init(_ arguments: [String], variables: [String: String]) throws(NodeSettingsError) {
         let options = NodeOption.all
         let variables = variables.filter { !$0.value.isEmpty }
@@ -72,7 +78,9 @@ struct NodeSettings {
         self.variablePrefix + option.uppercased().replacing("-", with: "_")
     }
 
-    /// Says which variables look like options of a node, and are none: others may have set them for reasons of their own.
+    /// Returns warnings for variables that look like node options but match none.
+    ///
+    /// They are not errors, because other software may have set them.
     static func notes(on variables: [String: String]) -> [String] {
         let known =
             NodeOption.all.map { self.name(ofVariable: $0.name) } + [self.variablePrefix + self.argumentsVariable]
@@ -83,7 +91,9 @@ struct NodeSettings {
         }
     }
 
-    /// What the command line gives each option; what is wrong with it the parser says.
+    /// Returns the command-line values of each option.
+    ///
+    /// Invalid arguments are left for the parser to report.
     private static func given(_ arguments: [String], _ options: [NodeOption]) -> [String: [String]] {
         var given: [String: [String]] = [:]
         var rest = arguments[...]
@@ -99,7 +109,7 @@ struct NodeSettings {
 
     // MARK: The file
 
-    /// A text or a number, or several.
+    /// A string or number, or a list of them.
     private struct Value: Decodable {
         let texts: [String]
 
@@ -120,7 +130,7 @@ struct NodeSettings {
                 throw NodeSettingsError(description: "there is no such file")
             }
             let text = String(decoding: bytes, as: UTF8.self)
-            // One with nothing but comments has no document.
+            // A file that contains only comments has no YAML document.
             values = try Yams.compose(yaml: text) == nil ? [:] : try YAMLDecoder().decode(from: text)
         } catch {
             throw NodeSettingsError(
@@ -145,7 +155,7 @@ struct NodeSettings {
 
     // MARK: Use
 
-    /// The arguments with what comes from elsewhere before them.
+    /// Returns the arguments, preceded by the options that come from variables and the file.
     func completed(_ arguments: [String]) -> [String] {
         let added = self.settings.flatMap { setting -> [String] in
             switch setting.origin {
@@ -159,21 +169,21 @@ struct NodeSettings {
     }
 }
 
-/// Why settings can't be used.
+/// An error in the node settings.
 struct NodeSettingsError: Error, CustomStringConvertible {
     let description: String
 }
 
-/// An option of `weir node`, as its parser knows it.
+/// An option of `weir node`, as described by the argument parser.
 struct NodeOption: Hashable {
     let name: String
     let isFlag: Bool
     let isRepeating: Bool
 
-    /// The text of its default; nil where it has none.
+    /// The default value as text, or nil if there is none.
     let standard: String?
 
-    /// What the parser says of itself.
+    /// The argument parser's JSON description of the commands.
     private struct Description: Decodable {
         struct Command: Decodable {
             let commandName: String
@@ -195,14 +205,18 @@ struct NodeOption: Hashable {
 
     private static let general = ["help", "version"]
 
-    /// What flags are in a variable or a file, whatever their capitals.
+    /// The canonical value of an enabled flag.
+    ///
+    /// In a variable or file, flag values are case-insensitive.
     static let on = "true"
     private static let words = [
         "true": Self.on, "yes": Self.on, "on": Self.on, "1": Self.on, "false": "false", "no": "false", "off": "false",
         "0": "false",
     ]
 
-    /// Its values, where they can be such: what is wrong with those of others the parser says.
+    /// Validates and normalises the value of a flag.
+    ///
+    /// The values of other options are left for the parser to check.
     fileprivate func judged(_ values: [String], in place: String) throws(NodeSettingsError) -> [String] {
         guard self.isFlag else { return values }
         guard let value = Self.words[values.last?.lowercased() ?? ""] else {
@@ -220,7 +234,7 @@ struct NodeOption: Hashable {
             return []
         } catch {
             let text = RootCommand.fullMessage(for: error)
-            let description = try? JSONDecoder().decode(Description.self, from: Data(text.utf8))  // the parser wrote it
+            let description = try? JSONDecoder().decode(Description.self, from: Data(text.utf8))  // The parser generated this JSON, so it can be decoded.
             let node = description?.command.subcommands?.first { $0.commandName == "node" }
             return (node?.arguments ?? []).compactMap { argument in
                 guard let name = argument.preferredName?.name, !NodeOption.general.contains(name) else { return nil }

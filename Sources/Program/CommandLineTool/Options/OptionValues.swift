@@ -4,12 +4,12 @@ import FluentSyntax
 import JobPlan
 import Platform
 
-/// `name=value`, as `-D` takes it.
+/// A parameter of the form `name=value`, as passed with `-D`.
 struct ParameterDefinition: Hashable, Sendable {
     let name: String
     let value: String
 
-    /// - Throws: There is no name or no `=`.
+    /// Parses a parameter, and throws if the name or the `=` is missing.
     static func parse(_ text: String) throws -> ParameterDefinition {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty else {
@@ -21,9 +21,9 @@ struct ParameterDefinition: Hashable, Sendable {
         return ParameterDefinition(name: String(parts[0]), value: String(parts[1]))
     }
 
-    /// Checks that none is given twice.
+    /// Checks that no parameter is given twice.
     ///
-    /// - Throws: One is; the values are shown unless the name says that they are secret.
+    /// - Throws: An error for a duplicate. It shows the values unless the name indicates a secret.
     static func checkUnique(_ definitions: [ParameterDefinition]) throws {
         var values: [String: String] = [:]
         for definition in definitions {
@@ -35,7 +35,7 @@ struct ParameterDefinition: Hashable, Sendable {
     }
 }
 
-/// Sizes and counts as options take them.
+/// Parsers for the sizes and counts that options accept.
 enum OptionValue {
     static let parallelismRange = 1...256
     static let processRange = 1...64
@@ -79,7 +79,7 @@ enum OptionValue {
         return value
     }
 
-    /// A path of this machine, which may begin with `~`.
+    /// Parses a local path, which may start with `~`.
     static func path(_ text: String) throws -> String {
         let home = ProcessEnvironment.value("HOME")
         if let problem = LocalPath.problem(with: text, home: home) { throw ValidationError("it \(problem)") }

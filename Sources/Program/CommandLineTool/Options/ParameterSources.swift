@@ -2,18 +2,20 @@ import ArgumentParser
 import Environment
 import Platform
 
-/// Values of `-D` that come from elsewhere: everybody on a machine can read the arguments of its processes.
+/// Sources of `-D` values other than the command line, which every user of a machine can read.
 ///
-/// | written | gives |
+/// | Argument | Value |
 /// | --- | --- |
-/// | `name=value` | that value |
-/// | `name@file` | what the file holds, without the end of its last line |
-/// | `name` | the variable `WEIR_NAME`, in capitals, with `_` for all that isn't a letter or a digit |
-/// | `@file` | all parameters of a file, each a line `name=value`; those that are empty or begin with `#` don't count |
+/// | `name=value` | the given value |
+/// | `name@file` | the contents of the file, without the trailing newline |
+/// | `name` | the variable `WEIR_NAME`: the name in upper case, with `_` for each non-alphanumeric character |
+/// | `@file` | one parameter for each `name=value` line; empty lines and lines that start with `#` are ignored |
 enum ParameterSources {
     private static let bytesLimit = 1 << 20
 
-    /// The arguments with each `-D` as `name=value`; also `-Dname=value`, which the parser would take for an option `Dname`.
+    /// Returns the arguments with each `-D` value expanded to `name=value`.
+    ///
+    /// It also splits `-Dname=value`, which the parser would read as an option `Dname`.
     static func resolved(_ arguments: [String], variables: [String: String]) throws -> [String] {
         var resolved: [String] = []
         var rest = arguments[...]
@@ -33,7 +35,7 @@ enum ParameterSources {
     private static func parameters(_ text: String, _ variables: [String: String]) throws -> [String] {
         guard !text.contains("=") else { return [text] }
         guard let at = text.firstIndex(of: "@") else {
-            // Without the variable it is a mistake, of which the parser tells.
+            // If the variable is not set, the parser reports the error.
             return [variables[self.variable(of: text)].map { "\(text)=\($0)" } ?? text]
         }
         let name = text[..<at]

@@ -4,7 +4,7 @@ import JobPlan
 import JobsCore
 import ProgramRuntime
 
-/// What commands that look at a program's jobs have in common.
+/// The options shared by the commands that examine a program's jobs.
 struct ProgramOptions: ParsableArguments {
     @Argument(help: "The program, a FluentAI file; '-' reads it from standard input.")
     var job: String
@@ -54,7 +54,9 @@ struct ProgramOptions: ParsableArguments {
         try ParameterDefinition.checkUnique(self.parameters)
     }
 
-    /// Reads the program, and checks that it takes the parameters that are given; nil where it has said what is wrong.
+    /// Reads the program and checks that it uses the given parameters.
+    ///
+    /// On failure, prints the errors and returns nil.
     func load(_ console: Console) -> CheckedFile? {
         let parameters = self.runOptions.parameters
         guard let checked = CheckedFile.load(self.job, parameters: parameters, console: console) else { return nil }
@@ -64,7 +66,7 @@ struct ProgramOptions: ParsableArguments {
         return problems.isEmpty ? checked : nil
     }
 
-    /// The options of a run, as far as these know them.
+    /// The run options that these command-line options determine.
     var runOptions: RunOptions {
         var options = RunOptions()
         for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }

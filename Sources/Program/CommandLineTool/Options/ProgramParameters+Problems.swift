@@ -2,11 +2,11 @@ import ConnectorKit
 import JobPlan
 
 extension ProgramParameters {
-    /// What is wrong with the names that the command line gives with `-D`, in their order: nothing reads them.
+    /// Returns an error message for each `-D` parameter that no program reads, sorted by name.
     ///
-    /// A name with a dot is for connectors, whoever reads it: `kafka.brokers`.
+    /// A name that contains a dot, such as `kafka.brokers`, is a connector setting and is always accepted.
     ///
-    /// `files`: What the program is called, or the programs.
+    /// `files` contains the names of the programs.
     func problems(with given: some Sequence<String>, in files: [String]) -> [String] {
         guard self.isComplete else { return [] }
         return given.sorted().filter { !self.names.contains($0) && !$0.contains(".") }.map { name in
@@ -18,7 +18,7 @@ extension ProgramParameters {
         }
     }
 
-    /// What either of two programs reads.
+    /// Returns the parameters that either of two programs reads.
     func merged(with other: ProgramParameters) -> ProgramParameters {
         ProgramParameters(
             names: Set(self.names).union(other.names).sorted(),

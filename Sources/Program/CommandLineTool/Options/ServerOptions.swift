@@ -7,7 +7,7 @@ internal import JobsCore
 import Platform
 import ProgramRuntime
 
-/// Which node a command asks.
+/// The option that selects the node to which a command connects.
 struct ServerAddress: ParsableArguments {
     @Option(
         help: ArgumentHelp(
@@ -20,14 +20,16 @@ struct ServerAddress: ParsableArguments {
     private static let variable = "WEIR_SERVER"
     private static let tokenVariable = "WEIR_TOKEN"
 
-    /// Names a PEM file.
+    /// The variable that holds the path of the certificate authority's PEM file.
     private static let authorityVariable = "WEIR_AUTHORITY"
     private static let standard = "127.0.0.1:8401"
 
-    /// By which programs that trace themselves tell those that they start; nodes pass over what isn't one.
+    /// The variable through which a traced program passes its trace context to child processes.
+    ///
+    /// Nodes ignore invalid values.
     static let traceVariable = "TRACEPARENT"
 
-    /// - Throws: It can't be used; what to do is said.
+    /// Returns a client for the configured nodes, or throws if an address or the certificate authority is invalid.
     func client() throws(ServerAddressError) -> ControlClient {
         var client = try self.bareClient()
         client.traceparent = ProcessEnvironment.value(Self.traceVariable)
@@ -67,12 +69,12 @@ struct ServerAddress: ParsableArguments {
     }
 }
 
-/// Why a node can't be asked.
+/// An error in the configuration of the connection to a node.
 struct ServerAddressError: Error, CustomStringConvertible {
     let description: String
 }
 
-/// Which node a command asks, and how its answer is shown.
+/// The options that select a node and the output format of its response.
 struct ServerOptions: ParsableArguments {
     @OptionGroup var address: ServerAddress
 
@@ -81,18 +83,22 @@ struct ServerOptions: ParsableArguments {
 
     init() {}
 
-    /// For a command that prints no answers.
+    /// Creates the options for a command that prints no responses.
     init(_ address: ServerAddress) {
         self.address = address
         self.json = false
     }
 
-    /// Whether a text names a job of a cluster; where there is a directory of that name, it is meant.
+    /// Returns whether a string is a cluster job ID.
+    ///
+    /// An existing file or directory of that name takes precedence.
     static func isJob(_ text: String) -> Bool {
         JobName.number(of: text) != nil && !FileManager.default.fileExists(atPath: text)
     }
 
-    /// What a node answered, decoded; what went wrong is said on the console.
+    /// Sends a request and returns the decoded response.
+    ///
+    /// Errors are printed to the console.
     func ask<Value: Decodable>(
         _ method: ControlClient.Method,
         _ path: String,
@@ -111,7 +117,7 @@ struct ServerOptions: ParsableArguments {
         }
     }
 
-    /// As ``ask(_:_:body:seconds:as:_:)``, with the answer's text, and says nothing.
+    /// Sends a request like ``ask(_:_:body:seconds:as:_:)``, but prints nothing and also returns the response text.
     func answer<Value: Decodable>(
         _ method: ControlClient.Method,
         _ path: String,
@@ -139,20 +145,20 @@ struct ServerOptions: ParsableArguments {
     }
 }
 
-/// Why a command got no answer that it can use, and how it ends.
+/// A failed request to a node, with the command's exit status.
 struct ServerProblem: Error {
     let status: CommandStatus
     let message: String
 
-    /// Whether the next try may succeed: a node is away or busy for a moment, or nobody leads.
+    /// Whether a retry may succeed, because a node is temporarily unreachable or busy, or there is no leader.
     var isPassing = false
 
-    /// Whether there is nothing of what was asked for.
+    /// Whether the requested resource does not exist.
     var isMissing = false
 }
 
 extension ServerProblem {
-    /// What a node says that it can't do.
+    /// Creates an error from a node's error response.
     init(_ answer: ControlClient.Answer) {
         let detail = (try? JSONDecoder().decode(ProblemDocument.self, from: Data(answer.body)))?.detail
         self.init(

@@ -2,7 +2,7 @@ import ArgumentParser
 import FluentSyntax
 import ProgramRuntime
 
-/// What `weir run` can be told about streams.
+/// The options of `weir run` that apply to streams.
 struct StreamingArguments: ParsableArguments {
     @Option(
         help: ArgumentHelp("Keep actors and exact data here, and checkpoints for --resume.", valueName: "dir"),
@@ -73,7 +73,7 @@ struct StreamingArguments: ParsableArguments {
         }
     }
 
-    /// The options that were given, as they are written.
+    /// The names of the options that were given, as written on the command line.
     var givenNames: [String] {
         let all: [(name: String, isGiven: Bool)] = [
             ("--state", self.state != nil), ("--checkpoint-interval", self.checkpointInterval != nil),
@@ -102,7 +102,7 @@ struct StreamingArguments: ParsableArguments {
     }
 }
 
-/// Times as options take them: `500ms`, `10s`, `5min`, `1h`.
+/// Parsers for the durations that options accept, such as `500ms`, `10s`, `5min` and `1h`.
 enum TimeValue {
     private static let maximum: Int64 = 366 * 24 * 3_600_000
     private static let retainedRange = 1...1_000
@@ -119,7 +119,7 @@ enum TimeValue {
         return time
     }
 
-    /// One time, or two with `..` between them.
+    /// Parses a single duration, or two durations separated by `..`.
     static func range(_ text: String) throws -> ClosedRange<Int64> {
         guard let dots = text.firstRange(of: "..") else {
             let time = try Self.positive(text)
@@ -132,12 +132,12 @@ enum TimeValue {
         return first...last
     }
 
-    /// The same, or `0`.
+    /// Parses a positive duration or `0`.
     static func zeroOrPositive(_ text: String) throws -> Int64 {
         text == "0" || TimeSpan.milliseconds(ofText: text) == 0 ? 0 : try Self.positive(text)
     }
 
-    /// The same, or the largest number for `never`.
+    /// Parses a positive duration, or `never`, which yields the largest value.
     static func positiveOrNever(_ text: String) throws -> Int64 {
         text == "never" ? .max : try Self.positive(text)
     }

@@ -1,20 +1,20 @@
 import ArgumentParser
 import Platform
 
-/// Whether a command shows a node's answer again and again.
+/// The option that makes a command poll a node and refresh its output.
 struct WatchOptions: ParsableArguments {
     @Flag(help: "Ask again every second, until Ctrl-C.")
     var watch = false
 
     private static let pauseMilliseconds: Int64 = 1_000
 
-    /// What a node said this time.
+    /// The result of one poll.
     struct Answer {
-        /// Nil where it is shown already: as JSON, or as a problem.
+        /// The text to show, or nil if the result has already been printed as JSON or as an error.
         var text: MarkedText?
         var status: CommandStatus
 
-        /// Whether nothing else will come.
+        /// Whether the result is final, so that polling stops.
         var isLast = false
 
         init(_ text: MarkedText?, _ status: CommandStatus = .done, isLast: Bool = false) {
@@ -23,11 +23,13 @@ struct WatchOptions: ParsableArguments {
             self.isLast = isLast
         }
 
-        /// A node that can't be asked now may be back in a moment.
+        /// Creates the result of a failed request.
+        ///
+        /// Polling continues unless the request was invalid, because the node may come back.
         init(_ problem: ServerProblem) { self.init(nil, problem.status, isLast: problem.status == .refused) }
     }
 
-    /// Asks once, or until there is a last answer, and shows what has changed.
+    /// Polls once, or with `--watch` until the result is final, and shows the output whenever it changes.
     func show(_ console: Console, _ ask: () -> Answer) -> CommandStatus {
         let wakeup = Wakeup()
         var shown: MarkedText?

@@ -2,9 +2,11 @@ import CoreTypes
 import JobsCore
 import JobExecution
 
-/// How far a job is, in one line.
+/// A one-line summary of a job's progress.
 struct ProgressLine: Hashable, Sendable {
-    /// Longer names are cut, so that the figures stay in sight.
+    /// The maximum length of a name.
+    ///
+    /// Longer names are truncated so that the numbers remain visible.
     private static let nameLimit = 28
     private static let barLimit = 30
     private static let barMinimum = 10
@@ -12,19 +14,19 @@ struct ProgressLine: Hashable, Sendable {
     let name: String
     let stage: String
 
-    /// From 0 to 1; nil where nobody knows.
+    /// The completed fraction, from 0 to 1, or nil if it is unknown.
     let fraction: Double?
 
-    /// What else there is to say, the most important first.
+    /// Further details, the most important first.
     let details: [String]
 
-    /// What there is to see of a stream.
+    /// The multi-line view, if the job is a stream.
     let view: StreamView?
 
-    /// The line for a job that reads `bytesPerSecond` now.
+    /// Creates the line for a job whose current input rate is `bytesPerSecond`.
     init(_ snapshot: JobSnapshot, bytesPerSecond: Double) {
         self.name = snapshot.name
-        // One that begins is shown as soon as it waits for somebody.
+        // A starting stream is shown as soon as it has to wait for something.
         let isWaiting = snapshot.state == .created && snapshot.stream?.status.warning != nil
         let isShown = snapshot.state == .running || isWaiting
         self.view = isShown ? snapshot.stream.map { StreamView(snapshot, $0, bytesPerSecond: bytesPerSecond) } : nil
@@ -112,16 +114,17 @@ struct ProgressLine: Hashable, Sendable {
         self.fraction.map { "\(Int(($0 * 100).rounded(.down))) %" }
     }
 
-    /// The line for logs: `word-count: map 63 %, 412 MB/s, ETA 3 s`.
+    /// The line as written to logs, such as `word-count: map 63 %, 412 MB/s, ETA 3 s`.
     var plain: String {
         let head = ([self.stage] + [self.percentage].compactMap(\.self)).joined(separator: " ")
         return "\(self.name): " + ([head] + self.details).joined(separator: ", ")
     }
 
-    /// The line for a terminal, shorter than `columnCount` columns: what doesn't fit is left out from the end, and the
-    /// bar first.
+    /// Returns the line for a terminal, shorter than `columnCount` columns.
+    ///
+    /// If space is short, the bar is omitted first, and then the details from the end.
     func bar(columnCount: Int) -> String {
-        // The last column stays free: terminals wrap when it is written.
+        // Leave the last column empty, because terminals wrap when it is written.
         let limit = max(1, columnCount - 1)
         let name = self.name.count <= Self.nameLimit ? self.name : "\(self.name.prefix(Self.nameLimit - 1))…"
         let head = "\(name)  \(self.stage)"
@@ -131,7 +134,7 @@ struct ProgressLine: Hashable, Sendable {
             details.removeLast()
             text = ([head] + details).joined(separator: "  ")
         }
-        // Brackets and two spaces go with it.
+        // The bar also needs two brackets and two spaces.
         let room = min(limit - text.count - 4, Self.barLimit)
         if let fraction = self.fraction, room >= Self.barMinimum {
             return ([head, Self.bar(fraction, length: room)] + details).joined(separator: "  ")

@@ -1,9 +1,10 @@
-/// How fast something grows: the mean of the last few seconds, so that neither its start nor a hiccup shows for long.
+/// A moving average of a counter's rate over the last few seconds, so that startup and short stalls do not distort it
+/// for long.
 struct RateEstimate: Hashable, Sendable {
-    /// How far back the mean reaches.
+    /// The length of the averaging window.
     private static let span = Duration.seconds(3)
 
-    /// Samples kept at most: those of ``span`` at ten a second, and some more.
+    /// The maximum number of samples, which covers ``span`` at ten samples per second with some margin.
     private static let sampleLimit = 64
 
     private struct Sample: Hashable {
@@ -13,16 +14,18 @@ struct RateEstimate: Hashable, Sendable {
 
     private var samples: [Sample] = []
 
-    /// Notes how much there is at a time, which never goes back.
+    /// Records the counter's value at a time.
+    ///
+    /// Times must not decrease.
     mutating func add(_ amount: Int64, at time: Duration) {
         self.samples.append(Sample(amount: amount, at: time))
-        // One sample older than the span stays: the mean begins there.
+        // Keep one sample that is older than the span, as the starting point of the average.
         while self.samples.count > 2, time - self.samples[1].at >= Self.span || self.samples.count > Self.sampleLimit {
             self.samples.removeFirst()
         }
     }
 
-    /// Zero until two samples are there.
+    /// The rate per second, or zero if there are fewer than two samples.
     var perSecond: Double {
         guard let first = self.samples.first, let last = self.samples.last, last.at > first.at else { return 0 }
         return Double(max(0, last.amount - first.amount)) / ((last.at - first.at) / .seconds(1))

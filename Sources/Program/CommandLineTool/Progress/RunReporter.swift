@@ -6,9 +6,11 @@ import ProgramRuntime
 import Synchronization
 import WireFormat
 
-/// Shows what a run's jobs do, and remembers what they did.
+/// An observer that displays the progress of a run's jobs and collects their summaries.
 final class RunReporter: RunObserver {
-    /// More bars than these aren't drawn: they would push everything else off the screen.
+    /// The maximum number of progress bars.
+    ///
+    /// More would push all other output off the screen.
     private static let barLimit = 8
 
     private let console: Console
@@ -23,14 +25,14 @@ final class RunReporter: RunObserver {
         var nextNumber = 0
     }
 
-    /// A job between its start and its end.
+    /// A job that has started and not yet ended.
     private struct RunningJob {
-        /// In the order of their starts.
+        /// The sequence number of the job, in order of starting.
         let number: Int
         let name: String
         let snapshot: @Sendable () -> JobSnapshot
         let processorTimeBefore: Duration
-        /// Known once the job has been asked for a snapshot.
+        /// The job's ID, known after its first snapshot.
         var id: JobID?
         var rate = RateEstimate()
     }
@@ -41,16 +43,16 @@ final class RunReporter: RunObserver {
         self.memory = memory
     }
 
-    /// The jobs that have ended, in the order of their ends.
+    /// The summaries of the jobs that have ended, in the order in which they ended.
     var summaries: [JobSummary] { self.state.withLock { $0.ended } }
 
-    /// Whether people have read this failure, or one that it is made of.
+    /// Returns whether this failure message, or one that it contains, has already been shown to the user.
     func hasShown(_ failure: String) -> Bool {
         self.state.withLock { state in state.shownFailures.contains { !$0.isEmpty && failure.contains($0) } }
     }
 
     func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
-        // The job may write to standard output itself: what was printed before it comes before.
+        // The job may write to standard output itself, so flush earlier output first.
         self.console.flush()
         let processorTime = ProcessUsage.current().processorTime
         self.state.withLock { state in
@@ -77,7 +79,7 @@ final class RunReporter: RunObserver {
                 ?? state.running.firstIndex { $0.id == nil && $0.name == summary.name }
             return index.map { state.running.remove(at: $0).processorTimeBefore } ?? .zero
         }
-        // Whoever had enough needn't be told that the rest wasn't written.
+        // If the reader closed the pipe, there is no need to report that the rest was not written.
         guard self.style.isTalkative, !summary.isReaderGone else { return }
         let report = JobReport(
             summary: summary,
@@ -103,7 +105,7 @@ final class RunReporter: RunObserver {
         self.console.note("\(level.rawValue): \(message)")
     }
 
-    /// Draws the bars anew.
+    /// Redraws the progress bars.
     func drawBars() {
         let columnCount = self.console.columnCount
         let lines = self.progress()
@@ -117,12 +119,12 @@ final class RunReporter: RunObserver {
         self.console.draw(bars)
     }
 
-    /// Says how far each job is, a line for each.
+    /// Prints one line of progress for each job.
     func notePlainLines() {
         for line in self.progress() { self.console.note(line.plain) }
     }
 
-    /// Prints the figures of each running stream for programs, an object a line.
+    /// Prints the metrics of each running stream as one JSON object per line.
     func writeStatuses() {
         let running = self.state.withLock { $0.running }
         for job in running {
@@ -132,7 +134,7 @@ final class RunReporter: RunObserver {
         self.console.flush()
     }
 
-    /// What stopping does to what runs now.
+    /// Returns a message that describes the effect of stopping the running jobs.
     func stopNote(_ streaming: StreamingOptions) -> String {
         let running = self.state.withLock { $0.running }
         guard running.contains(where: { $0.snapshot().stream != nil }) else { return "cancelling" }
@@ -142,11 +144,11 @@ final class RunReporter: RunObserver {
             : "stopping behind a last checkpoint, a savepoint"
     }
 
-    /// How far the running jobs are, in the order of their starts.
+    /// Returns the progress of the running jobs, in order of starting.
     func progress() -> [ProgressLine] {
         let running = self.state.withLock { $0.running }
         return running.map { job in
-            // Outside the lock: the job may be reporting its own end, and wait for it.
+            // Take the snapshot outside the lock: the job may be waiting for the lock to report its end.
             let snapshot = job.snapshot()
             let rate = self.state.withLock { state -> Double in
                 guard let index = state.running.firstIndex(where: { $0.number == job.number }) else { return 0 }

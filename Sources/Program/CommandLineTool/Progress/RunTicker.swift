@@ -1,9 +1,9 @@
 import Platform
 import Synchronization
 
-/// Keeps progress on the screen and looks at memory while a program runs.
+/// A timer that refreshes the progress display and samples memory use while a program runs.
 struct RunTicker: Sendable {
-    /// Between two looks at memory.
+    /// The interval between memory samples.
     private static let milliseconds: Int32 = 20
     private static let ticksPerBar = 5
     private static let ticksPerPlainLine = 250
@@ -14,10 +14,12 @@ struct RunTicker: Sendable {
     let reporter: RunReporter
     let memory: PeakMemoryWatch
 
-    /// Whether the figures of streams are printed for programs while they run.
+    /// Whether stream metrics are printed as JSON while the streams run.
     var watches = false
 
-    /// Runs `body`; `onOutputFailure` is called once, from another thread, when standard output can't be written.
+    /// Runs `body`.
+    ///
+    /// If standard output cannot be written, calls `onOutputFailure` once, from another thread.
     func during<Outcome>(onOutputFailure: @escaping @Sendable () -> Void, body: () -> Outcome) -> Outcome {
         let ticks = TickCount()
         self.memory.sample()
@@ -49,7 +51,7 @@ struct RunTicker: Sendable {
     }
 }
 
-/// Counts on the thread that ticks.
+/// The counter of the timer thread.
 private final class TickCount: Sendable {
     private let count = Atomic<Int>(0)
     private let hasFailed = Atomic<Bool>(false)

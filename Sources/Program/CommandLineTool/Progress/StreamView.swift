@@ -2,12 +2,12 @@ import CoreTypes
 import JobsCore
 import JobExecution
 
-/// What a terminal shows of a running stream, in a few lines that are drawn anew in place.
+/// The terminal display of a running stream: a few lines that are redrawn in place.
 struct StreamView: Hashable, Sendable {
     struct Line: Hashable, Sendable {
         let text: String
 
-        /// Something that somebody should look at.
+        /// Whether the line needs the user's attention.
         var isWarning = false
     }
 
@@ -32,7 +32,7 @@ struct StreamView: Hashable, Sendable {
 
     func hash(into hasher: inout Hasher) { hasher.combine(self.lines) }
 
-    /// The lines as wide as they are.
+    /// The lines at their full width.
     var lines: [Line] {
         let status = self.status
         let name = self.name.count <= Self.nameLimit ? self.name : "\(self.name.prefix(Self.nameLimit - 1))…"
@@ -58,9 +58,9 @@ struct StreamView: Hashable, Sendable {
         return lines
     }
 
-    /// The lines for a terminal, each shorter than `columnCount` columns, in colour where it is wanted.
+    /// Returns the lines truncated to fewer than `columnCount` columns, with warnings in colour if `usesColor` is true.
     func lines(columnCount: Int, usesColor: Bool) -> [String] {
-        // The last column stays free: terminals wrap when it is written.
+        // Leave the last column empty, because terminals wrap when it is written.
         let limit = max(1, columnCount - 1)
         return self.lines.map { line in
             let text = line.text.count <= limit ? line.text : "\(line.text.prefix(limit - 1))…"

@@ -1,16 +1,18 @@
 private import Glibc
 import Platform
 
-/// A thread that does something again and again while something else runs.
+/// A thread that calls a function periodically while other work runs.
 enum TickingThread {
-    /// Calls `tick` every `milliseconds` until `body` has come to an end, without making it wait for the next call.
+    /// Runs `body` and calls `tick` every `milliseconds` until it returns.
+    ///
+    /// It does not wait for the next tick before returning.
     static func during<Outcome>(
         every milliseconds: Int32,
         tick: @escaping @Sendable () -> Void,
         body: () -> Outcome
     ) -> Outcome {
         var ends: [Int32] = [-1, -1]
-        // Without a pipe or a thread nothing ticks: figures for people aren't worth a failure.
+        // If the pipe or thread cannot be created, run without ticks: progress output is not worth a failure.
         guard unsafe pipe(&ends) == 0 else { return body() }
         let (reading, writing) = (ends[0], ends[1])
         for descriptor in ends { _ = fcntl(descriptor, F_SETFD, FD_CLOEXEC) }
@@ -19,12 +21,12 @@ enum TickingThread {
             while true {
                 let count = unsafe poll(&request, 1, milliseconds)
                 if count > 0 { break }
-                // A signal isn't a tick, but one more does no harm.
+                // A signal also ends the poll, but an extra tick is harmless.
                 tick()
             }
         }
         let outcome = body()
-        // The reader sees the end of the pipe.
+        // Closing the pipe wakes the thread.
         close(writing)
         if let thread { thread.join() }
         close(reading)

@@ -1,14 +1,18 @@
 import CoreTypes
 import Engine
 
-/// What a node says of actors, for people; values stay as they are.
+/// Human-readable reports of a node's responses about actors.
+///
+/// Values are shown unchanged, as JSON.
 enum ActorReport {
     private static let memoryBytes = 64 << 20
 
-    /// `answer`: Of `/v1/actors/TYPE/KEY`, or a list of actors.
+    /// Formats a response from `/v1/actors/TYPE/KEY`, or a list of actors.
     static func text(of answer: String) -> String { self.read(answer) { self.text(of: $0) } ?? answer }
 
-    /// What an answer is made of, used while it is there; nil where it isn't JSON.
+    /// Parses a response and passes its members to `body`, during which they are valid.
+    ///
+    /// Returns nil if the response is not JSON.
     private static func read<Result>(_ answer: String, _ body: ([String: Value]) -> Result) -> Result? {
         let bytes = Array(answer.utf8)
         var arena = Arena(limitBytes: self.memoryBytes + 64 * bytes.count)
@@ -58,7 +62,7 @@ enum ActorReport {
         return TextTable.text(rows)
     }
 
-    /// `cart ann`: the type, and the key where there is one.
+    /// Returns the actor's type and its key, if any, as in `cart ann`.
     private static func name(of members: [String: Value]) -> String {
         let parts = [members["type"], members["key"]].compactMap(\.self)
         return parts.map { $0.has(.string) ? $0.text.string : self.json($0) }.joined(separator: " ")
@@ -78,9 +82,11 @@ enum ActorReport {
 
     // MARK: Why
 
-    /// How the actors of a program are doing, and which type fails most; empty where it has none.
+    /// Returns a diagnosis of a program's actors and the type with the most dead letters.
     ///
-    /// `answer`: Of `/v1/actors?program=…`.
+    /// The diagnosis is empty if the program has no actors.
+    ///
+    /// `answer` is a response from `/v1/actors?program=…`.
     static func verdicts(of answer: String) -> (lines: [String], worstType: String?) {
         self.read(answer) { members in
             let types = self.elements(of: members["types"]).map { self.members(of: $0) }
@@ -88,7 +94,7 @@ enum ActorReport {
             let worst = types.max { $0["deadLetters"]?.integer ?? 0 < $1["deadLetters"]?.integer ?? 0 }
             let hasWorst = worst?["deadLetters"]?.integer ?? 0 > 0
             guard let longest = members["longest"].map({ self.members(of: $0) }) else {
-                // The log doesn't have the mailboxes of actors that aren't durable.
+                // The log does not contain the mailboxes of transient actors.
                 let busiest = types.max { $0["letters"]?.integer ?? 0 < $1["letters"]?.integer ?? 0 }
                 if let busiest, busiest["letters"]?.integer ?? 0 > 0 {
                     let line = "most messages wait for \(self.name(of: busiest)): \(self.messages(busiest["letters"]))"
@@ -109,14 +115,14 @@ enum ActorReport {
         } ?? ([], nil)
     }
 
-    /// `answer`: Of `/v1/dead-letters?type=…`; nil where there are none any more.
+    /// Summarises a response from `/v1/dead-letters?type=…`, or returns nil if no dead letters remain.
     static func failure(of type: String, in answer: String) -> String? {
         self.read(answer) { members in
             let reasons = self.elements(of: members["deadLetters"]).compactMap {
                 self.members(of: $0)["reason"]?.text.string
             }
             let counts = Dictionary(grouping: reasons) { $0 }.mapValues(\.count)
-            // Of equally frequent ones the newest.
+            // If several reasons are equally frequent, use the newest.
             guard let most = counts.values.max(), let reason = reasons.first(where: { counts[$0] == most }) else {
                 return nil
             }
@@ -129,7 +135,7 @@ enum ActorReport {
         return count == 1 ? "1 message" : "\(Quantity.exact(count)) messages"
     }
 
-    /// A text as JSON has it.
+    /// Returns a string as a quoted JSON string.
     static func quoted(_ text: String) -> String {
         let bytes = Array(text.utf8)
         return unsafe bytes.withUnsafeBufferPointer { buffer in

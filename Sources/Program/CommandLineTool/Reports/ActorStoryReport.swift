@@ -4,18 +4,18 @@ import JobPlan
 import ProgramRuntime
 import WireFormat
 
-/// What came of runs of a program with actors, for people or programs.
+/// The result of simulating a program with actors, as text or JSON.
 struct ActorStoryReport {
     let path: String
     let search: ProgramSimulation.Search
 
-    /// What invariants say, by their names.
+    /// The condition of each invariant, by name.
     let conditions: [String: String]
 
-    /// Those that a run depends on, each behind a space.
+    /// The flags needed to reproduce a run, each preceded by a space.
     var flags = ""
 
-    // MARK: For people
+    // MARK: Text
 
     var text: String {
         guard let finding = self.search.finding else { return self.praise }
@@ -52,7 +52,7 @@ struct ActorStoryReport {
         return text + "\(count) of them were ended after \(SimulatedActors.changesLimit) changes: the program goes on\n"
     }
 
-    /// What is then.
+    /// Returns a description of the state at the end of the failing run.
     private func end(of failure: SimulatedActors.Failure) -> String {
         switch failure {
         case .broken(let invariant, nil):
@@ -66,7 +66,7 @@ struct ActorStoryReport {
         }
     }
 
-    // MARK: For programs
+    // MARK: JSON
 
     var document: JSONValue {
         let finding = self.search.finding
@@ -93,7 +93,7 @@ struct ActorStoryReport {
 }
 
 extension SimulatedActors.Failure {
-    /// What goes wrong.
+    /// A short description of the failure.
     fileprivate var title: String {
         switch self {
         case .broken(let invariant, nil): "\(invariant) doesn't hold"

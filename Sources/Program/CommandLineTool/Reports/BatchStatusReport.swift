@@ -2,7 +2,7 @@ import JobsCore
 import CoreTypes
 import Foundation
 
-/// The figures of a batch job for programs, and what they mean for people.
+/// The metrics of a batch job, as JSON or as a human-readable diagnosis.
 struct BatchStatusReport {
     let status: BatchStatus
 
@@ -13,11 +13,11 @@ struct BatchStatusReport {
     var json: String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        // Texts and numbers always encode.
+        // Encoding strings and numbers cannot fail.
         return String(decoding: (try? encoder.encode(self.status)) ?? Data(), as: UTF8.self)
     }
 
-    /// How far it is, what holds it up, and how its operators do.
+    /// The job's progress, its bottlenecks and a table of its operators.
     var text: String {
         let verdicts = BatchDiagnosis(self.status).verdicts.map { "  \($0)" }
         let table = OperatorTable(operators: self.status.operators, now: nil).lines

@@ -3,7 +3,7 @@ import JobPlan
 import Storage
 import WireFormat
 
-/// What is in a checkpoint, for people and for programs.
+/// A description of a checkpoint's contents, as text or JSON.
 struct CheckpointReport {
     let manifest: CheckpointManifest
 
@@ -13,7 +13,7 @@ struct CheckpointReport {
 
     private var storedBytes: Int64 { self.manifest.blobs.reduce(0) { $0 + $1.storedByteCount } }
 
-    /// One line of a list.
+    /// A one-line summary for a list of checkpoints.
     var line: String {
         let kind = self.manifest.isSavepoint ? "savepoint" : "checkpoint"
         let when = Timestamp.text(self.manifest.createdAt)
@@ -50,7 +50,7 @@ struct CheckpointReport {
         return lines.joined(separator: "\n")
     }
 
-    /// Of what the state of an operator consists.
+    /// Returns the lines that describe an operator's state.
     private func state(of id: String) -> [String] {
         let pieces = self.manifest.pieces.filter { $0.owner.operatorID == id }
         let keys = pieces.reduce(0) { $0 + $1.keyCount }
@@ -66,7 +66,7 @@ struct CheckpointReport {
         return lines
     }
 
-    /// One object, whose members are always the same.
+    /// A JSON object that always has the same members.
     var json: JSONValue {
         let manifest = self.manifest
         return .object([

@@ -4,21 +4,21 @@ import FluentSyntax
 import JobPlan
 import WireFormat
 
-/// What is to be said about the combiner of one job.
+/// The result of checking the combiner of one job.
 struct CombinerReport: Sendable {
     enum Outcome: Sendable {
-        /// The job has none.
+        /// The job has no combiner.
         case absent
-        /// A builtin that is right for all values: nothing needs to be tried.
+        /// The combiner is a builtin that is correct for all values, so it needs no testing.
         case known(Builtin)
-        /// `first` or `last`: right where any of the values will do.
+        /// The combiner is `first` or `last`, which is correct if any one of the values is acceptable.
         case arbitrary(Builtin)
         case tried(CombinerVerdict)
     }
 
     let job: String
 
-    /// The combiner, or the job where it has none.
+    /// The source range of the combiner, or of the job if it has none.
     let range: SourceRange
     let outcome: Outcome
     let seed: UInt64
@@ -28,7 +28,7 @@ struct CombinerReport: Sendable {
         return verdict.counterexample
     }
 
-    /// The error that a counter-example is.
+    /// The error that reports the counter-example, if one was found.
     var diagnostic: Diagnostic? {
         guard let found = self.counterexample else { return nil }
         return Diagnostic(
@@ -41,7 +41,7 @@ struct CombinerReport: Sendable {
         )
     }
 
-    /// What else people should know; nil where the error says it all.
+    /// Additional information for the user, or nil if the diagnostic is sufficient.
     var note: String? {
         switch self.outcome {
         case .absent: return "job \(self.job) has no combiner"
@@ -112,7 +112,7 @@ struct CombinerReport: Sendable {
 }
 
 extension CombinerCounterexample {
-    /// What was combined how, and what came of it.
+    /// A description of the values that were combined and of the differing results.
     fileprivate var text: String {
         let first = Constant.list(self.first).sourceText
         let second = Constant.list(self.second).sourceText
@@ -136,7 +136,7 @@ extension CombinerCounterexample {
 }
 
 extension JSONValue {
-    /// Values as a program would write them.
+    /// Returns an array of the values as FluentAI source text.
     fileprivate static func texts(_ constants: [Constant]?) -> JSONValue {
         constants.map { .array($0.map { .string($0.sourceText) }) } ?? .null
     }

@@ -2,21 +2,21 @@ import FluentSyntax
 import JobPlan
 import WireFormat
 
-/// The diagnostics of one program, as people and as programs read them.
+/// The diagnostics of one program, as text or JSON.
 struct DiagnosticReport: Sendable {
     let source: SourceFile
     let diagnostics: [Diagnostic]
 
     var hasErrors: Bool { self.diagnostics.contains { $0.severity == .error } }
 
-    /// Without the end of the last line.
+    /// The diagnostics as text, without a trailing newline.
     var text: String {
         String(DiagnosticRenderer(source: self.source).text(self.diagnostics).dropLast())
     }
 
-    /// An object for each.
+    /// One JSON object for each diagnostic.
     ///
-    /// Lines and columns count from 1, columns in Unicode scalars; the end is exclusive.
+    /// Lines and columns start at 1, and columns are counted in Unicode scalars. The end position is exclusive.
     var json: [JSONValue] {
         self.diagnostics.map(self.object)
     }

@@ -1,12 +1,12 @@
-/// A text of which somebody shows the end, line by line: its beginning goes away as it grows.
+/// A tracker that finds the new lines in successive tails of a growing text, such as a log.
 struct FollowedText {
     private var known: [UInt8] = []
 
-    /// What has come since the last text.
+    /// Returns the part of `text` that was appended since the previous call.
     mutating func news(in text: String) -> String {
         let bytes = Array(text.utf8)
         defer { self.known = bytes }
-        // What is left of the last text is its end, from the beginning of a line on.
+        // The new text starts with a suffix of the previous text, and that suffix starts at a line boundary.
         var start = 0
         while start < self.known.count {
             let rest = self.known[start...]

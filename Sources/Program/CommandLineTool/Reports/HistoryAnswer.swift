@@ -2,7 +2,7 @@ import JobPlan
 import Linearizability
 import WireFormat
 
-/// What `weir history` says, whatever the history is about.
+/// The result of `weir history`, for any kind of history.
 struct HistoryAnswer {
     let status: CommandStatus
     let text: String
@@ -10,16 +10,18 @@ struct HistoryAnswer {
 
     static func count(_ number: Int, _ what: String) -> String { "\(number) \(what)\(number == 1 ? "" : "s")" }
 
-    /// Where in the file something was asked and answered; `end` is nil where it wasn't.
+    /// Returns the line numbers of an invocation and its response.
+    ///
+    /// `end` is nil if there was no response.
     static func lines(_ start: Int64, _ end: Int64?) -> String {
         "lines \(start) " + (end.map { "to \($0)" } ?? "on, without an answer")
     }
 }
 
 extension HistoryFile {
-    /// Judges what was read, with so many steps for the search of one register.
+    /// Checks the history, with a limit of `stepLimit` search steps per register.
     ///
-    /// `isOrdered`: Whether values leave a queue in the order in which they came.
+    /// `isOrdered` specifies whether queues must be first in, first out.
     consuming func answer(stepLimit: Int, isOrdered: Bool) -> HistoryAnswer {
         switch self.form {
         case .registers:

@@ -2,12 +2,12 @@ import JobPlan
 import Linearizability
 import WireFormat
 
-/// What `weir history` says of registers.
+/// The report of `weir history` for registers.
 struct HistoryReport {
     let verdict: LinearizabilityVerdict
     let operationCount: Int
 
-    /// The JSON texts that the operations' numbers stand for.
+    /// The JSON text of the keys, values and processes, indexed by the numbers that the operations use.
     let keys: [String]
     let values: [String]
     let processes: [String]

@@ -5,12 +5,12 @@ import JobManagement
 import JobsCore
 import ProgramRuntime
 
-/// What a node says of a job, for people, at a moment in milliseconds since 1970.
+/// A human-readable report of a cluster job at the time `now`, in milliseconds since 1970.
 struct JobDocumentReport {
     let job: JobDocument
     let now: Int64
 
-    /// Everything about the job.
+    /// The full report.
     var text: MarkedText {
         var text = MarkedText(self.headline)
         if let reason = self.startupReason { text.add("  \(reason)") }
@@ -32,13 +32,15 @@ struct JobDocumentReport {
         return text
     }
 
-    /// Its id, program and state, and how far it is.
+    /// The job's ID, program, state and progress.
     var headline: String {
         var text = "\(self.job.id)  \(PlainText.line(self.job.program))  \(self.state)"
         if let progress = self.job.progress { text += "  (\(PlainText.line(progress.situation)))" }
         return text
     }
 
+    /// The state to display.
+    ///
     /// A job that restarts repeatedly is shown as running, although each restart passes through its startup.
     var state: String { self.startupReason == nil ? self.job.state.rawValue : "starting" }
 
@@ -62,7 +64,9 @@ struct JobDocumentReport {
         return text
     }
 
-    /// The newest restart without its source excerpt, with one part of the reason on each line; empty if there was none.
+    /// The lines that describe the newest restart, without the source excerpt.
+    ///
+    /// The array is empty if there was no restart.
     var newestRestart: [String] {
         guard let reason = self.job.restarts?.reasons.first else { return [] }
         let lines = reason.reason.split(separator: "\n").map(String.init)
@@ -75,7 +79,9 @@ struct JobDocumentReport {
             + kept.flatMap { Self.wrapped(PlainText.line(lines[$0])) }.map { "  \($0)" }
     }
 
-    /// Lists omit further lines of a reason, and wrap the others.
+    /// The maximum number of lines of a reason that a list shows.
+    ///
+    /// Long lines are wrapped.
     private static let linesLimit = 4
     private static let lineWidth = 116
 

@@ -2,17 +2,17 @@ import CoreTypes
 import JobsCore
 import JobExecution
 
-/// What a job did, for people.
+/// A human-readable summary of a job that has ended.
 struct JobReport: Sendable {
     let summary: JobSummary
 
-    /// What the process has used when the job ended.
+    /// The resources that the process had used when the job ended.
     let usage: RunUsage
 
-    /// Records that were left out are shown with their reasons, but no more than these.
+    /// The maximum number of rejected records that are shown with their reasons.
     private static let exampleLimit = 5
 
-    /// Lines, without the end of the last.
+    /// The report, without a trailing newline.
     var text: String {
         let summary = self.summary
         let time = Quantity.duration(summary.elapsed)
@@ -91,7 +91,7 @@ struct JobReport: Sendable {
     }
 }
 
-/// What a process used.
+/// The CPU time and memory that a process used.
 struct RunUsage: Hashable, Sendable {
     let processorTime: Duration
     let residentBytesPeak: Int64

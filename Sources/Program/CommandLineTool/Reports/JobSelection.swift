@@ -4,16 +4,18 @@ import Foundation
 import JobExecution
 import ProgramRuntime
 
-/// Some of the jobs of a cluster, and how they are listed.
+/// A filter for the jobs of a cluster, which also formats the matching jobs.
 struct JobSelection {
-    /// What `--state` takes: the states of jobs, and two kinds of running jobs.
+    /// The values that `--state` accepts: the job states, and two subsets of the running jobs.
     static let states = ["submitted", "running", "finished", "failed", "cancelled", "failing", "starting"]
     static var stateList: String { self.states.joined(separator: ", ") }
 
-    /// Any where it is empty.
+    /// The states to match.
+    ///
+    /// An empty array matches all jobs.
     var states: [String] = []
 
-    /// The newest so many; nil: all.
+    /// The number of most recent jobs to show, or nil for all.
     var last: Int?
 
     var isAll: Bool { self.states.isEmpty && self.last == nil }
@@ -24,13 +26,15 @@ struct JobSelection {
             || (job.isStarting && !job.isFailing && self.states.contains("starting"))
     }
 
-    /// The places of those that are shown, in the order of the jobs.
+    /// Returns the indices of the jobs to show, in order, and the total number of matching jobs.
     private func places(in jobs: [JobDocument]) -> (shown: ArraySlice<Int>, matching: Int) {
         let matching = jobs.indices.filter { self.matches(jobs[$0]) }
         return (matching.suffix(self.last ?? .max), matching.count)
     }
 
-    /// The same of the answer that the jobs were read from, whose objects stay as they are.
+    /// Returns the selected jobs as JSON.
+    ///
+    /// The objects are copied unchanged from `text`, the response from which `jobs` was decoded.
     func json(of jobs: [JobDocument], in text: String) throws -> String {
         let all = try JSONSerialization.jsonObject(with: Data(text.utf8)) as? [Any] ?? []
         let shown = self.places(in: jobs).shown.filter { all.indices.contains($0) }.map { all[$0] }
@@ -38,7 +42,7 @@ struct JobSelection {
         return String(decoding: try JSONSerialization.data(withJSONObject: shown, options: options), as: UTF8.self)
     }
 
-    /// A line for each job, followed by the reason if it is starting or failing.
+    /// Returns a table with a line for each job, followed by the reason if the job is starting or failing.
     func table(of jobs: [JobDocument], now: Int64) -> MarkedText {
         let (places, matching) = self.places(in: jobs)
         guard !places.isEmpty else {
@@ -73,7 +77,9 @@ struct JobSelection {
 }
 
 extension JobDocument {
-    /// Milliseconds from its submission to its end, or until now; nil where nobody knows.
+    /// Returns the milliseconds from submission to the job's end, or to `now` if it has not ended.
+    ///
+    /// Returns nil if a time is unknown.
     func duration(at now: Int64) -> Int64? {
         guard let submittedAt, let end = self.hasEnded ? self.result?.endedAt : now else { return nil }
         return max(0, end - submittedAt)

@@ -1,4 +1,4 @@
-/// A manual page of a program with commands, in the language of man(7).
+/// A manual page in man(7) format for a program with subcommands.
 struct ManualPage {
     struct Tool: Decodable { let command: Command }
 
@@ -14,7 +14,9 @@ struct ManualPage {
             (self.subcommands ?? []).filter { $0.shouldDisplay != false && $0.commandName != "help" }
         }
 
-        /// Options that every command has are said once.
+        /// The arguments to list.
+        ///
+        /// Options that every command has are documented only once.
         fileprivate var shownArguments: [Argument] {
             (self.arguments ?? []).filter { $0.shouldDisplay && !["help", "version"].contains($0.valueName ?? "") }
         }
@@ -34,7 +36,7 @@ struct ManualPage {
         let valueName: String?
         let abstract: String?
 
-        /// As it is written on the command line.
+        /// The argument as written on the command line.
         fileprivate var synopsis: String {
             let value = "<\(self.valueName ?? "value")>"
             guard self.kind != "positional" else { return value }
@@ -72,7 +74,9 @@ struct ManualPage {
         return lines
     }
 
-    /// Paragraphs are filled; what is indented stays as it is.
+    /// Formats text as filled paragraphs.
+    ///
+    /// Indented lines are kept verbatim.
     private static func paragraphs(_ text: String?, isContinued: Bool = false) -> [String] {
         guard let text, !text.isEmpty else { return [] }
         var lines = isContinued ? [".PP"] : []
@@ -87,7 +91,7 @@ struct ManualPage {
         return isExample ? lines + [".fi"] : lines
     }
 
-    /// Text in which nothing is an instruction.
+    /// Escapes text so that no part of it is interpreted as a roff request.
     private static func escaped(_ text: String) -> String {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false).map { line in
             let escaped = line.map { $0 == "\\" ? "\\e" : $0 == "-" ? "\\-" : String($0) }.joined()

@@ -3,11 +3,13 @@ import JobPlan
 import JobsCore
 import WireFormat
 
-/// A line for each operator of a job that runs: that which is busy while those before it wait holds the others back.
+/// A table with a row for each operator of a running job.
+///
+/// The bottleneck is the operator that is busy while those before it are blocked.
 struct OperatorTable {
     let operators: [OperatorStatus]
 
-    /// Milliseconds since 1970; nil where there is no event time.
+    /// The current time in milliseconds since 1970, or nil if the job has no event time.
     let now: Int64?
 
     var lines: [String] {

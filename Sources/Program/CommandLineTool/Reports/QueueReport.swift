@@ -2,12 +2,12 @@ import JobPlan
 import Linearizability
 import WireFormat
 
-/// What `weir history` says of queues.
+/// The report of `weir history` for queues.
 struct QueueReport {
     let anomalies: [QueueAnomaly]
     let operationCount: Int
 
-    /// The JSON texts that the numbers stand for.
+    /// The JSON text of the keys, processes and values, indexed by the numbers that the operations use.
     let keys: [String]
     let processes: [String]
     let values: ValueCodes
@@ -68,7 +68,7 @@ struct QueueReport {
 }
 
 extension QueueAnomaly {
-    /// What was found, as a sentence.
+    /// A sentence that describes the anomaly.
     fileprivate var finding: String {
         switch self {
         case .invented: "it was dequeued before anybody had asked to enqueue it"
@@ -82,7 +82,7 @@ extension QueueAnomaly {
         }
     }
 
-    /// The operations that show it.
+    /// The operations that demonstrate the anomaly.
     fileprivate var operations: [QueueOperation] {
         switch self {
         case .invented(let dequeue): [dequeue]

@@ -5,7 +5,7 @@ import JobPlan
 import JobsCore
 import WireFormat
 
-/// What a run did, for programs: the object that `--json` prints.
+/// The summary of a run that `--json` prints.
 struct RunReport: Sendable {
     enum State: String, Sendable {
         case finished
@@ -17,7 +17,7 @@ struct RunReport: Sendable {
     let state: State
     let jobs: [JobSummary]
 
-    /// Nil unless something failed.
+    /// The failure message, or nil if nothing failed.
     let failure: String?
     let diagnostics: [JSONValue]
     let elapsed: Duration
@@ -62,7 +62,7 @@ struct RunReport: Sendable {
         )
     }
 
-    /// What a stream has beside what any job has.
+    /// Returns the additional JSON members of a streaming job.
     private static func members(_ stream: StreamFigures) -> [JSONValue.Member] {
         [
             .init("watermark", stream.status.watermark.map { .integer($0) } ?? .null),

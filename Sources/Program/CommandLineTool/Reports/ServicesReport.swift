@@ -1,13 +1,13 @@
 import FoundationEssentials
 import ServingCore
 
-/// Describes services for `weir services` and `weir why`.
+/// A report on services, for `weir services` and `weir why`.
 struct ServicesReport {
     private var document: ServicesDocument
 
     init(_ document: ServicesDocument) { self.document = document }
 
-    /// The part that concerns some jobs.
+    /// Returns the part of the report that concerns the given jobs.
     func restricted(to jobs: Set<String>) -> ServicesReport {
         var part = self
         part.document.instances.removeAll { !jobs.contains($0.job) }
@@ -20,7 +20,7 @@ struct ServicesReport {
         Set(self.document.instances.filter { $0.service == service }.map(\.job))
     }
 
-    /// A table of all instances, or of the endpoints of one service, followed by the problems.
+    /// Returns a table of all instances, or of the endpoints of one service, followed by the problems.
     func text(of service: String?) -> String {
         let instances = self.document.instances.filter { service == nil || $0.service == service }
         guard !instances.isEmpty else {
@@ -98,7 +98,7 @@ struct ServicesReport {
         return ["\(endpoint.requests)", "\(endpoint.errors)"] + latencies
     }
 
-    /// `12:04:31 UTC`.
+    /// Formats a time of day, as in `12:04:31 UTC`.
     private static func time(_ milliseconds: Int64) -> String {
         "\(Date(timeIntervalSince1970: Double(milliseconds / 1_000)).formatted(.iso8601).suffix(9).dropLast()) UTC"
     }

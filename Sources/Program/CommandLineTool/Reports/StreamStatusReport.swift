@@ -3,7 +3,7 @@ import JobPlan
 import JobsCore
 import WireFormat
 
-/// The figures of a stream for programs, and what they mean for people.
+/// The metrics of a stream, as JSON or as a human-readable diagnosis.
 struct StreamStatusReport {
     let status: StreamStatus
 
@@ -11,7 +11,7 @@ struct StreamStatusReport {
         self.status = status
     }
 
-    /// One object, whose members are always the same.
+    /// A JSON object that always has the same members.
     var json: JSONValue {
         let members = self.status.fields.map { field in
             let value: JSONValue =
@@ -24,7 +24,7 @@ struct StreamStatusReport {
         return .object(members + [JSONValue.Member("operators", .array(self.status.operators.map(OperatorTable.json)))])
     }
 
-    /// Why it is as it is, at a moment: a line for each verdict.
+    /// Returns the diagnosis at the time `now`, with one line for each finding.
     func text(now: Int64) -> String {
         let lines = StreamDiagnosis(self.status, now: now).verdicts.map { "  \($0)" }
         return (["\(self.status.job): \(self.status.state)"] + lines + self.operators(now: now)).joined(separator: "\n")

@@ -1,5 +1,7 @@
-/// Rows in columns that are as wide as they must be.
+/// A formatter for tables whose columns are as wide as their widest cell.
 enum TextTable {
+    /// Returns the table.
+    ///
     /// Control characters in cells are escaped, so that a name cannot forge a row.
     static func text(_ rows: [[String]]) -> String {
         let rows = rows.map { $0.map(PlainText.line) }

@@ -2,7 +2,7 @@ import APIClient
 import ControlAPI
 import CoreTypes
 
-/// A trace for people: a line for each span, below the one that it is a part of, with a lane that shows when it was.
+/// A human-readable trace with one line per span, indented under its parent, and a timeline bar.
 struct TraceReport {
     private let trace: String
     private let children: [String: [TraceDocument.Span]]
@@ -13,18 +13,20 @@ struct TraceReport {
 
     private static let laneWidth = 24
 
-    /// Of more parts than that the first and the last are shown.
+    /// The number of leading and trailing child spans that are shown if there are too many to show all.
     private static let firstCount = 4
     private static let lastCount = 16
 
-    /// Indentation ends there: a trace from elsewhere may be of any depth.
+    /// The maximum nesting depth.
+    ///
+    /// A trace from another system may be arbitrarily deep.
     private static let depthLimit = 32
 
     init(_ document: TraceDocument, showsAll: Bool) {
         let known = Set(document.spans.map(\.id))
         self.trace = document.trace
         self.showsAll = showsAll
-        // What a span of another system, or of a node that is gone, is the parent of stands at the top.
+        // A span whose parent is in another system, or on a node that is gone, is shown as a root.
         self.roots = document.spans.filter { $0.parent.map { !known.contains($0) } ?? true }
         self.children = Dictionary(grouping: document.spans.filter { $0.parent != nil }) { $0.parent ?? "" }
         self.start = document.spans.map(\.start).min() ?? 0
@@ -65,7 +67,7 @@ struct TraceReport {
         ]
     }
 
-    /// What is known of it besides; names of their own are shown without their first part.
+    /// Returns a span's failure and its Weir attributes, without the `weir.` prefix.
     private static func detail(_ span: TraceDocument.Span) -> String {
         let facts = span.attributes.sorted { $0.key < $1.key }.compactMap { name, value in
             name.hasPrefix("weir.") ? "\(name.dropFirst(5).replacing(".", with: " ")) \(value)" : nil

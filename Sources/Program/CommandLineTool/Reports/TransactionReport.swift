@@ -2,16 +2,16 @@ import JobPlan
 import Linearizability
 import WireFormat
 
-/// What `weir history` says of transactions over lists: each anomaly as a short story.
+/// The report of `weir history` for transactions on lists, with a short explanation of each anomaly.
 struct TransactionReport {
-    /// Operations of a transaction, and values of a list, that are shown at most.
+    /// The maximum number of operations shown for a transaction, and of values shown for a list.
     private static let operationLimit = 8
     private static let valueLimit = 6
 
     let history: TransactionHistory
     let anomalies: [TransactionAnomaly]
 
-    /// The JSON texts that the numbers stand for.
+    /// The JSON text of the keys, processes and values, indexed by the numbers that the history uses.
     let keys: [String]
     let processes: [String]
     let values: ValueCodes
@@ -38,7 +38,7 @@ struct TransactionReport {
         return (self.anomalies.isEmpty ? "strictly serializable: " : "not strictly serializable: ") + size
     }
 
-    // MARK: Stories
+    // MARK: Explanations
 
     private func text(of anomaly: TransactionAnomaly) -> String {
         let keys = anomaly.keys
@@ -51,7 +51,7 @@ struct TransactionReport {
         return (["\(anomaly.term): \(self.finding(of: anomaly))"] + steps).joined(separator: "\n")
     }
 
-    /// What was found, as a sentence.
+    /// Returns a sentence that describes the anomaly.
     private func finding(of anomaly: TransactionAnomaly) -> String {
         switch anomaly {
         case .garbageRead(let value, _): "\(self.text(of: value)) was read, and nobody appended it"
@@ -91,7 +91,7 @@ struct TransactionReport {
             "\(HistoryAnswer.lines(transaction.invokedAt, end)): process \(self.processes[Int(transaction.client)])"
     }
 
-    /// What a transaction did with some keys.
+    /// Describes a transaction's operations on the given keys.
     private func operations(of number: Int, _ keys: Set<Int>) -> String {
         let operations = self.history.transcript(of: number)
         let shown = operations.filter { keys.contains($0.key) }.prefix(Self.operationLimit)
@@ -107,7 +107,9 @@ struct TransactionReport {
             .joined(separator: ", ")
     }
 
-    /// A list, or the end of a long one.
+    /// Formats a list.
+    ///
+    /// Only the end of a long list is shown.
     private func text(of list: [Int64]) -> String {
         let shown = list.suffix(Self.valueLimit).map(self.values.text)
         return "[" + ((shown.count < list.count ? ["…"] : []) + shown).joined(separator: ", ") + "]"
@@ -147,13 +149,13 @@ struct TransactionReport {
 }
 
 extension TransactionAnomaly {
-    /// A transaction of a story, and in a cycle why it comes before the next.
+    /// A transaction in an explanation and, in a cycle, the reason why it precedes the next one.
     fileprivate struct Step {
         let transaction: Int
         var reason: Dependency?
     }
 
-    /// The transactions that show it, in the order in which they are told.
+    /// The transactions that demonstrate the anomaly, in the order in which they are reported.
     fileprivate var steps: [Step] {
         switch self {
         case .garbageRead(_, let reader), .duplicateAppend(_, let reader): [Step(transaction: reader)]
@@ -167,7 +169,7 @@ extension TransactionAnomaly {
         }
     }
 
-    /// The keys that it is about.
+    /// The keys involved in the anomaly.
     fileprivate var keys: Set<Int> {
         switch self {
         case .garbageRead(let value, _), .duplicateAppend(let value, _), .abortedRead(let value, _, _),

@@ -9,16 +9,17 @@ import NIOPosix
 import Telemetry
 import WireFormat
 
-/// The actors of programs: what they have, and messages for them.
+/// The routes that inspect actors and send messages to them.
 ///
-/// | request | |
+/// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/actors` | types, with the numbers of their actors and letters; with `type=cart` the actors of one, a part at a time |
-/// | `GET /v1/actors/TYPE/KEY` | the state of an actor, its mailbox, and the newest letters that it didn't take |
-/// | `POST /v1/actors/TYPE/KEY` | sends it the message in the body, at once or after `delay=10s`; with `wait=20s` it is answered |
+/// | `GET /v1/actors` | lists types with their actor and message counts; with `type=cart`, lists that type's actors in pages |
+/// | `GET /v1/actors/TYPE/KEY` | returns an actor's state, its mailbox and its newest dead letters |
+/// | `POST /v1/actors/TYPE/KEY` | sends the body as a message, now or after `delay=10s`; with `wait=20s`, returns the reply |
 ///
-/// `program=shop.fl` may be left out where only one has such actors. A message is `"get"`, or `["increment", 5]` with its
-/// arguments.
+/// `program=shop.fl` may be omitted if only one program has actors of that type. A message is a name such as `"get"`,
+/// or a
+/// name with arguments such as `["increment", 5]`.
 struct ActorRoutes {
     let data: DataAccess
     let recorder: SpanRecorder
@@ -43,7 +44,7 @@ struct ActorRoutes {
         let program = context.program(namedIn: request)
         let store = try await self.data.copy()
         let transients = await self.data.survey(TransientSurvey.Question(program: program))
-        // Of a million actors that takes a while, in which others want their answers.
+        // With a million actors this is slow, so it runs on the thread pool to keep other requests responsive.
         let survey = try await NIOThreadPool.singleton.runIfActive { ActorSurvey(store, program: program, transients) }
         return MapRoutes.response(survey.json)
     }
@@ -63,7 +64,9 @@ struct ActorRoutes {
         return MapRoutes.response(document.text)
     }
 
-    /// A part of the actors that have a state; the first one also has the longest mailboxes, whose actors may have none yet.
+    /// Returns one page of the actors that have a state.
+    ///
+    /// The first page also lists the longest mailboxes, whose actors may have no state yet.
     private static func list(
         _ store: DataStore,
         _ program: String,
@@ -97,7 +100,7 @@ struct ActorRoutes {
         ])
     }
 
-    /// Some of the actors that nodes have in memory.
+    /// Returns a possibly partial list of the transient actors that nodes hold in memory.
     private static func list(_ survey: TransientSurvey, _ program: String) -> JSONValue {
         let actors = survey.members.sorted { $0.key.lexicographicallyPrecedes($1.key) }.map { member in
             JSONValue([
@@ -199,7 +202,7 @@ struct ActorRoutes {
         let letter = Letter.message(content, envelope).encoded
         let transaction = DataTransaction(operations: [.append(key, letter, milliseconds: delay)])
         let note = number.map(String.init) ?? Self.noQuestion
-        // A retry gets the note of the first request, and so waits for the reply to that message.
+        // A retry gets the value recorded by the first request, so it waits for the reply to that message.
         guard
             case .done(let version, _, let first) = try await self.data.commit(
                 transaction,
@@ -220,7 +223,7 @@ struct ActorRoutes {
                 "\(address.type) hasn't answered within \(TimeSpan.text(of: wait)); it has the message, and may answer later"
             )
         }
-        // Whoever asks again with the same Idempotency-Key gets the same answer.
+        // Keep the reply of an idempotent request, so that a retry with the same Idempotency-Key gets it too.
         if remembered == nil {
             _ = try await self.data.commit(DataTransaction(operations: [.remove(question.answerKey)]))
         }
@@ -230,13 +233,19 @@ struct ActorRoutes {
         }
     }
 
-    /// The note of a message that has no reply address; that of a question is its number.
+    /// The value recorded for a message that expects no reply.
+    ///
+    /// For a request, the request number is recorded.
     private static let noQuestion = "-"
 
+    /// Returns the reply address with the given number.
+    ///
     /// All HTTP requests share one client number.
     private static func question(_ number: Int64) -> ActorQuestion { ActorQuestion(client: -1, number: number) }
 
-    /// Nil where none came in time, or nobody wants it any more.
+    /// Waits for the reply.
+    ///
+    /// Returns nil if it does not arrive in time or the client has disconnected.
     private func answer(
         to question: ActorQuestion,
         _ ticket: DataWatch.Ticket,

@@ -5,9 +5,9 @@ import Engine
 import ProgramRuntime
 import WireFormat
 
-/// How the actors of all programs, or of one, are doing.
+/// A summary of the actors of one program or of all programs.
 struct ActorSurvey: Sendable {
-    /// A mailbox that somebody should look at.
+    /// A mailbox that may need attention.
     struct Mailbox: Sendable {
         let address: ActorAddress
         let letterCount: Int
@@ -16,13 +16,13 @@ struct ActorSurvey: Sendable {
 
     let counts: [ActorCensus.Count]
 
-    /// The one with the most letters.
+    /// The mailbox with the most messages.
     let longest: Mailbox?
 
-    /// The one with the letter that waits for the longest time.
+    /// The mailbox with the message that has waited longest.
     let oldest: Mailbox?
 
-    /// Looks at every actor, which takes a moment where there are many.
+    /// Scans all actors, which is slow if there are many.
     init(_ store: DataStore, program: String?, _ transients: TransientSurvey) {
         self.counts = ActorCensus(store, transients: transients.counts).counts.filter {
             program == nil || $0.program == program
@@ -60,7 +60,7 @@ struct ActorSurvey: Sendable {
         return JSONValue(["types": .array(types), "longest": self.longest?.json, "oldest": self.oldest?.json]).text
     }
 
-    /// The types that programs define, by program.
+    /// Returns the actor types that each program defines.
     private static func outlines(in store: DataStore) -> [String: [ActorOutline]] {
         var outlines: [String: [ActorOutline]] = [:]
         for key in store.keys(in: ActorProgram.space, prefix: []) {
@@ -71,12 +71,15 @@ struct ActorSurvey: Sendable {
         return outlines
     }
 
-    /// Whether some actors aren't durable: the log has nothing else of those.
+    /// Returns whether any program defines transient actors.
+    ///
+    /// The log contains nothing about them except their definition.
     static func hasTransients(in store: DataStore) -> Bool {
         !self.outlines(in: store).values.joined().allSatisfy(\.isDurable)
     }
 
-    /// The programs that define actors or have their states, and those of them that have actors of `type`.
+    /// Returns the programs that define actors or have stored actor states, and those among them that have actors of
+    /// `type`.
     ///
     /// Mailboxes are ignored, because any client can create one for a misspelt program.
     static func programs(with type: String?, in store: DataStore) -> ActorPrograms {
@@ -95,7 +98,7 @@ struct ActorSurvey: Sendable {
         return ActorPrograms(all: all, matching: matching)
     }
 
-    /// The programs with messages for actors of a type, including programs that have not been submitted yet.
+    /// Returns the programs with messages for actors of a type, including programs that have not been submitted yet.
     static func programs(withMessagesFor type: String, in store: DataStore) -> [String] {
         store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) }.sorted().filter { program in
             guard let key = ActorAddress(program: program, type: type).dataKey else { return false }
@@ -104,11 +107,11 @@ struct ActorSurvey: Sendable {
     }
 }
 
-/// The programs that a request without `program=` may mean.
+/// The programs that a request without `program=` may refer to.
 struct ActorPrograms {
     let all: [String]
 
-    /// Those that have the requested type.
+    /// The programs that have the requested type.
     var matching: [String]
 
     var candidates: [String] { self.matching.isEmpty ? self.all : self.matching }

@@ -8,18 +8,18 @@ import Hummingbird
 import ProgramRuntime
 import WireFormat
 
-/// The letters that actors didn't take, of one `type` and `key` or all.
+/// The routes for dead letters, optionally filtered by `type` and `key`.
 ///
-/// | request | |
+/// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/dead-letters` | how many there are, and the newest with their reasons |
-/// | `POST /v1/dead-letters` | sends them again |
+/// | `GET /v1/dead-letters` | returns their number, and the newest ones with their reasons |
+/// | `POST /v1/dead-letters` | resends them |
 struct DeadLetterRoutes {
     let data: DataAccess
 
     private static let shownLetters = 100
 
-    /// Of one transaction.
+    /// The maximum number of dead letters, and of their bytes, that one transaction resends.
     private static let sentLetters = 500
     private static let sentBytes = 1 << 20
 
@@ -56,7 +56,7 @@ struct DeadLetterRoutes {
                 transaction.operations += [.remove(read.key), .append(mailbox, letter.letter, milliseconds: 0)]
                 byteCount += letter.letter.count
             }
-            // Somebody else sends them, and later ones may not overtake these.
+            // On a conflict another client is resending them, and later messages must not overtake these.
             guard case .done = try await self.data.commit(transaction, for: nil) else { break }
             sentCount += transaction.reads.count
         }
@@ -79,7 +79,7 @@ struct DeadLetterRoutes {
 }
 
 extension DataAccess {
-    /// Those of some actors, with the rows that keep them, the newest first.
+    /// Returns the dead letters of the matching actors with the rows that store them, newest first.
     func deadLetters(
         of program: String,
         _ isMeant: (ActorAddress) -> Bool
@@ -97,7 +97,8 @@ extension DataAccess {
         }
     }
 
-    /// The program that a request names or its token is limited to, or else the only one with actors of this type.
+    /// Returns the program that a request names or its token is limited to, or else the only program with actors of
+    /// this type.
     func program(of request: Request, _ context: ControlContext, type: String?) async throws -> String {
         if let name = context.program(namedIn: request) { return name }
         var programs: ActorPrograms
@@ -123,7 +124,9 @@ extension DataAccess {
         return candidates[0]
     }
 
-    /// The same for a node without a copy of the data, as far as jobs run the programs.
+    /// Returns the candidate programs on a node without a replica of the store.
+    ///
+    /// It finds only programs that jobs are running.
     private func runningPrograms(with type: String?) async throws -> ActorPrograms {
         let rows = try await self.rows(of: ActorProgram.space, prefix: [], after: nil).elements
         let matching = rows.filter { _, row in

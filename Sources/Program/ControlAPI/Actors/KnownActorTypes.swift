@@ -7,19 +7,23 @@ import HTTPTypes
 import ProgramRuntime
 import Synchronization
 
-/// Holds the actors that requests name against the programs of the cluster.
+/// A validator that checks the actors named in requests against the cluster's programs.
 ///
 /// Isolation: any thread.
 final class KnownActorTypes: Sendable {
-    /// By the names of programs: reading a row anew takes as long as its text.
+    /// A cache of actor types by program name.
+    ///
+    /// Decoding a program's row takes time proportional to its source text.
     private let outlines = Mutex<[String: (version: UInt64, all: [ActorOutline])]>([:])
 
     private static let programsLimit = 1_024
 
-    /// Refuses an actor that its program can't have; messages for a program that is still to come wait for it.
+    /// Rejects an actor that its program cannot have.
+    ///
+    /// Messages for a program that has not been submitted yet are accepted and queued.
     func check(_ address: ActorAddress, in data: DataAccess) async throws {
         guard let key = ActorProgram.key(of: address.program) else { return }
-        // This node's copy may be behind, so only the log refuses.
+        // This node's replica may be stale, so a rejection is confirmed against the log.
         if let row = await data.known?[key], self.objection(to: address, row) == nil { return }
         if let row = try await data.row(key), let problem = self.objection(to: address, row) { throw problem }
     }

@@ -3,11 +3,15 @@ import Engine
 import FluentSyntax
 import HTTPTypes
 
-/// Messages of actors as JSON: `["increment", 5]` is `(increment 5)`, and `"get"` is `get`.
+/// Conversions between actor messages and JSON.
+///
+/// `["increment", 5]` is `(increment 5)`, and `"get"` is `get`.
 enum LetterText {
     private static let nowhere = SourceRange(start: 0, end: 0)
 
-    /// What lies in a mailbox for a message; `question`: who waits for its answer.
+    /// Returns the mailbox content for a message.
+    ///
+    /// `question` is the reply address, if a reply is expected.
     static func content(
         of message: Value,
         to address: ActorAddress,
@@ -35,13 +39,15 @@ enum LetterText {
             )
             .content
         } catch {
-            // Programs are told which function it was.
+            // Remove the function name, which is meant for errors in programs.
             let reason = error.code.message.trimmingPrefix("!: ").trimmingPrefix("?: ")
             throw Problem(.badRequest, "can't send the message: \(reason)")
         }
     }
 
-    /// A message has a name in front, which is no text; nil where there is no memory for it.
+    /// Converts the leading string of a message to a symbol.
+    ///
+    /// Returns nil if memory runs out.
     private static func named(_ message: Value, in arena: inout Arena) -> Value? {
         if message.has(.string) { return Value(.symbol, text: message.text) }
         guard message.has(.list), message.count > 0, message.elements[0].has(.string) else { return message }
@@ -51,7 +57,7 @@ enum LetterText {
         return Value(.list, of: elements)
     }
 
-    /// What people see of a letter.
+    /// Returns a mailbox message as JSON for display.
     static func json(of letter: [UInt8]) -> String {
         switch try? Letter(letter) {
         case .message(let content, _):
@@ -66,7 +72,7 @@ enum LetterText {
         }
     }
 
-    /// A question without the last argument, which says where the answer goes.
+    /// Returns a request without its last argument, the reply address.
     private static func withoutAsker(_ message: Value, in arena: inout Arena) -> Value {
         guard message.has(.list), message.count > 1 else { return message }
         let last = message.elements[message.count - 1]

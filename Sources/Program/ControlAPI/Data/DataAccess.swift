@@ -6,24 +6,24 @@ import DataService
 import HTTPTypes
 import WireFormat
 
-/// The exact data of a cluster as routes ask for them, which wait without a thread.
+/// An asynchronous interface to the cluster's transactional store, so that routes can wait without blocking a thread.
 struct DataAccess: Sendable {
     let node: ClusterNode
     private let log: any DataLog
     let watch = DataWatch()
 
-    /// Hears of the group once there is one.
+    /// The registry that is notified once the store's Raft group exists.
     private let groups: KnownMaps
 
     static let group = ServiceKind.data.ownGroup ?? ""
 
-    /// So many tries a transaction has whose reads others change.
+    /// The maximum number of attempts for a transaction that conflicts with others.
     static let attemptLimit = 100
 
-    /// How long a copy of all data may take to have everything that was answered before.
+    /// The maximum number of polls while waiting for the local replica to have all acknowledged writes.
     private static let copyLooks = 100
 
-    /// So often a leader may be lost before it says how far the others are.
+    /// The maximum number of attempts to get the newest version if the leader is lost during the request.
     private static let entryAttempts = 5
     private static let lookMilliseconds: Int64 = 50
 
@@ -50,9 +50,9 @@ struct DataAccess: Sendable {
         return try result.get()
     }
 
-    /// What the nodes that answer know of actors that aren't durable.
+    /// Collects information on transient actors from the nodes that respond.
     func survey(_ question: TransientSurvey.Question) async -> TransientSurvey {
-        // A node that stands still would hold up who looks at durable actors.
+        // Skip the request if possible, because a stalled node would delay queries about durable actors.
         if let store = await self.known, !ActorSurvey.hasTransients(in: store) { return TransientSurvey() }
         let result = await withCheckedContinuation { continuation in
             self.log.askNodes(question.encoded) { continuation.resume(returning: $0) }
@@ -66,7 +66,7 @@ struct DataAccess: Sendable {
         try Self.read(try await self.ask(.row(key)), DataStore.row)
     }
 
-    /// Rows of one moment.
+    /// Returns the rows from one consistent snapshot.
     func rows(_ keys: [DataKey]) async throws -> [DataStore.Row?] {
         keys.isEmpty ? [] : try Self.read(try await self.ask(.these(keys)), DataStore.theseRows)
     }
@@ -94,14 +94,14 @@ struct DataAccess: Sendable {
         do { return try value(answer) } catch { throw .otherVersions }
     }
 
-    // MARK: All of it
+    // MARK: The whole store
 
-    /// This node's copy as it is: it may be behind; nil where the node has none.
+    /// This node's replica, which may be stale, or nil if the node has none.
     var known: DataStore? {
         get async { await self.node.view(of: Self.group)?.state as? DataStore }
     }
 
-    /// All data of one moment, with everything that was answered before.
+    /// Returns a consistent snapshot of the whole store that includes all acknowledged writes.
     func copy() async throws -> DataStore {
         let version = try await self.newestVersion()
         for _ in 0..<Self.copyLooks {
@@ -116,7 +116,7 @@ struct DataAccess: Sendable {
         throw Problem(.serviceUnavailable, reason)
     }
 
-    /// An entry of its own says what a copy must have.
+    /// Commits an empty transaction to find the version that a replica must have reached.
     private func newestVersion() async throws -> UInt64 {
         var attempt = 1
         while true {
@@ -126,15 +126,15 @@ struct DataAccess: Sendable {
                 }
                 return version
             } catch ClusterError.unknownOutcome where attempt < Self.entryAttempts {
-                // It changes nothing, so there may be two.
+                // The transaction changes nothing, so it is safe to retry.
                 attempt += 1
             }
         }
     }
 
-    /// Sends whoever asks to a node that votes, as the others have no copy.
+    /// A redirect to a voting node, because only voters have a replica.
     ///
-    /// Nil where this one does, and will have one soon.
+    /// It is nil if this node is a voter and will have a replica soon.
     private var missingCopy: Problem? {
         get async {
             let status = await self.node.status
@@ -154,7 +154,7 @@ extension Problem {
         Problem(.internalServerError, "can't read the answer: nodes of different versions are at work")
     }
 
-    /// What a client is told of an outcome that is none for it.
+    /// Creates the error response for an unsuccessful outcome.
     init(_ outcome: DataOutcome) {
         switch outcome {
         case .full:

@@ -9,21 +9,21 @@ import Hummingbird
 import NIOCore
 import NIOPosix
 
-/// All exact data of a cluster, for those who look after it.
+/// The routes for administering the cluster's transactional store.
 ///
-/// | request | |
+/// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/data` | the spaces, such as `map:users` and `actor:shop.fl`, with their sizes |
-/// | `DELETE /v1/data/SPACE` | removes all that a space has |
-/// | `GET /v1/snapshot` | everything, as it is at one moment, as lines of JSON; with `space=map:users` only that |
-/// | `POST /v1/snapshot` | takes some of these lines: all of them, or none |
+/// | `GET /v1/data` | lists the spaces, such as `map:users` and `actor:shop.fl`, with their sizes |
+/// | `DELETE /v1/data/SPACE` | removes all data in a space |
+/// | `GET /v1/snapshot` | returns a consistent snapshot as JSON lines; `space=map:users` limits it to that space |
+/// | `POST /v1/snapshot` | restores a batch of such lines atomically |
 struct DataRoutes {
     let data: DataAccess
 
-    /// Of lines that come at once.
+    /// The maximum size of the lines in one request.
     private static let bodyBytesLimit = 32 << 20
 
-    /// Rows and items that are removed at a time, about.
+    /// The approximate number of bytes of rows and items that one transaction removes.
     private static let removedBytes = 16 << 20
 
     func add(to router: Router<ControlContext>) {
@@ -52,7 +52,7 @@ struct DataRoutes {
         guard bytes > 0 else {
             throw Problem(.notFound, "can't remove '\(space)': there is no such space; 'weir data' lists them")
         }
-        // One step where that holds nobody up.
+        // Remove a large space in several steps, so that it does not block other clients.
         let stepCount = min(DataKey.bucketCount, 1 + bytes / Self.removedBytes)
         let width = (DataKey.bucketCount + stepCount - 1) / stepCount
         for start in stride(from: 0, to: DataKey.bucketCount, by: width) {

@@ -4,14 +4,14 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Tells requests that wait when what they wait for has changed.
+/// An observer of the store that wakes waiting requests when their row or queue changes.
 ///
 /// Isolation: any thread.
 final class DataWatch: DataFollower {
-    /// Somebody who waits for one row or queue.
+    /// The registration of one request that waits for a row or queue.
     final class Ticket: Sendable {
         private struct State {
-            /// Whether there was a change that nobody has waited for yet.
+            /// Whether a change occurred that the waiter has not yet consumed.
             var isRung = false
             var continuation: CheckedContinuation<Void, Never>?
         }
@@ -23,7 +23,9 @@ final class DataWatch: DataFollower {
 
         fileprivate var isRung: Bool { self.state.withLock { $0.isRung } }
 
-        /// False where it was told before, and hasn't noticed.
+        /// Signals a change.
+        ///
+        /// Returns false if an earlier signal is still unconsumed.
         @discardableResult fileprivate func ring() -> Bool {
             let (continuation, isNews) = self.state.withLock { state in
                 let isNews = !state.isRung
@@ -35,7 +37,7 @@ final class DataWatch: DataFollower {
             return isNews
         }
 
-        /// Returns when there was a change since the last call, or after so many milliseconds.
+        /// Waits until there has been a change since the last call, or until the timeout expires.
         func change(milliseconds: Int64) async {
             let timer = MultiThreadedEventLoopGroup.singleton.next().scheduleTask(in: .milliseconds(milliseconds)) {
                 self.ring()
@@ -56,20 +58,24 @@ final class DataWatch: DataFollower {
     private struct State {
         var tickets: [DataKey: [Ticket]] = [:]
 
-        /// The newest entry whose changes were told; 0 where this node has no copy of the data.
+        /// The newest log entry whose changes have been signalled, or 0 if this node has no replica.
         var seen: UInt64 = 0
         var places: DataPlaces?
     }
 
     private let state = Mutex(State())
 
-    /// A change may be told late, or not at all, where this node has no copy: whoever waits looks again after so long.
+    /// The interval at which waiters poll.
+    ///
+    /// On a node without a replica, a change may be signalled late or not at all.
     var lookMilliseconds: Int64 { self.state.withLock { $0.seen == 0 } ? 100 : 1_000 }
 
-    /// Nil where this node has no copy.
+    /// The assignment of data to nodes, or nil if this node has no replica.
     var places: DataPlaces? { self.state.withLock { $0.places } }
 
-    /// To be called before looking whether something is there already.
+    /// Registers a waiter.
+    ///
+    /// Call it before checking whether the awaited data already exists.
     func begin(_ key: DataKey) -> Ticket {
         let ticket = Ticket(key)
         self.state.withLock { $0.tickets[key, default: []].append(ticket) }
@@ -82,7 +88,7 @@ final class DataWatch: DataFollower {
             if state.tickets[ticket.key]?.isEmpty == true { state.tickets[ticket.key] = nil }
             return state.tickets[ticket.key] ?? []
         }
-        // What it hasn't noticed is for the next.
+        // Pass an unconsumed signal on to the next waiter.
         if ticket.isRung { Self.ringNext(of: others) }
     }
 
@@ -105,6 +111,6 @@ final class DataWatch: DataFollower {
         }
     }
 
-    /// An item is for one of those that wait.
+    /// Wakes one waiter, because only one of them can receive a queue item.
     private static func ringNext(of tickets: [Ticket]) { _ = tickets.first { $0.ring() } }
 }

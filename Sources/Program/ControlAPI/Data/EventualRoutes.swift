@@ -3,7 +3,8 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 
-/// `POST /v1/log/eventual`: the eventually consistent data of this node, for programs that `weir eval` evaluates.
+/// The route `POST /v1/log/eventual`, which gives programs run by `weir eval` access to this node's eventually
+/// consistent data.
 struct EventualRoutes {
     let service: EventualNodeService
 

@@ -7,13 +7,13 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 
-/// The log of exact data in its own encoding, for programs that `weir eval` evaluates elsewhere.
+/// The routes that give programs run remotely by `weir eval` access to the store's log in its binary encoding.
 ///
-/// | request | |
+/// | Request | Effect |
 /// | --- | --- |
-/// | `POST /v1/log/transactions` | commits a ``DataTransaction``, and answers a ``DataOutcome`` |
-/// | `POST /v1/log/queries` | answers a ``DataQuery`` |
-/// | `POST /v1/log/surveys` | answers a ``TransientSurvey/Question`` for all nodes |
+/// | `POST /v1/log/transactions` | commits a ``DataTransaction`` and returns a ``DataOutcome`` |
+/// | `POST /v1/log/queries` | returns the result of a ``DataQuery`` |
+/// | `POST /v1/log/surveys` | returns the result of a ``TransientSurvey/Question`` for all nodes |
 struct LogRoutes {
     let data: DataAccess
 
@@ -23,7 +23,7 @@ struct LogRoutes {
 
     func add(to router: Router<ControlContext>) {
         router.post("/v1/log/transactions") { request, _ in
-            // Time is the leader's to tell.
+            // Accept only transactions, because only the leader may advance the store clock.
             guard
                 case .transact(let transaction)? = DataCommand(
                     try await request.wholeBody(upTo: Self.transactionBytesLimit)
@@ -34,7 +34,7 @@ struct LogRoutes {
         router.post("/v1/log/queries") { request, _ in
             let body = try await request.wholeBody(upTo: Self.queryBytesLimit)
             switch try? DataQuery(body) {
-            // The answers of all others have a limit.
+            // This is the only query whose result size is unbounded.
             case nil, .these?: throw Self.unreadable
             case let query?: return Self.response(try await self.data.ask(query))
             }

@@ -5,24 +5,26 @@ import NIOCore
 import RaftKV
 import WireFormat
 
-/// The maps of programs, as they have them: keys and values are those of the language, written as JSON.
+/// The routes for the maps of programs.
 ///
-/// | request | |
+/// Keys and values are FluentAI values written as JSON.
+///
+/// | Request | Effect |
 /// | --- | --- |
-/// | `GET /v1/maps/NAME/KEY` | the value; its version is the `ETag`. `wait=30s` waits for another than `If-None-Match` names |
-/// | `PUT /v1/maps/NAME/KEY` | sets it to the body, for `ttl=10s` or for good |
-/// | `DELETE /v1/maps/NAME/KEY` | removes it |
-/// | `GET /v1/maps/NAME?prefix=…&after=…` | a part of the entries, in no particular order |
+/// | `GET /v1/maps/NAME/KEY` | returns the value, with its version as `ETag`; `wait=30s` waits for a version other than `If-None-Match` |
+/// | `PUT /v1/maps/NAME/KEY` | sets the value to the body, permanently or with `ttl=10s` |
+/// | `DELETE /v1/maps/NAME/KEY` | removes the entry |
+/// | `GET /v1/maps/NAME?prefix=…&after=…` | returns a page of entries, in no particular order |
 ///
-/// `KEY` is a text, or with `key=json` any value. `If-Match`, `If-None-Match` and `Idempotency-Key` are heeded as by
+/// `KEY` is a string, or any value with `key=json`. `If-Match`, `If-None-Match` and `Idempotency-Key` work as in
 /// ``KeyValueRoutes``.
 struct MapRoutes {
     let data: DataAccess
 
-    /// What the paths of all their requests begin with.
+    /// The path prefix of all map requests.
     static let path = "/v1/maps/"
 
-    /// What people call a body.
+    /// The name of the request body in error messages.
     static let noun = "the value"
 
     func add(to router: Router<ControlContext>) {
@@ -86,7 +88,7 @@ struct MapRoutes {
         let prefix = request.uri.queryParameters.get("prefix") ?? ""
         let page = try await self.data.rows(
             of: DataKey.space(ofMap: name),
-            // Without one also keys that aren't texts.
+            // Without a prefix, keys that are not strings are listed too.
             prefix: prefix.isEmpty ? [] : try ValueDocument.encodedKey(text: prefix.utf8),
             after: try RequestPath.after(of: request)
         )
@@ -114,7 +116,7 @@ struct MapRoutes {
             let reads = version.map { [DataTransaction.Read(key, version: $0)] } ?? []
             let transaction = DataTransaction(reads: reads, operations: [operation])
             if version == .max {
-                // It can't hold, unless it did when the request came before.
+                // The precondition fails, unless this is a retry of a request that has already succeeded.
                 if let known = try await remembered?.answer(from: self.data) {
                     return Self.response(version: known.version)
                 }
@@ -129,9 +131,9 @@ struct MapRoutes {
         throw Problem(DataOutcome.conflict(read: 0))
     }
 
-    /// The version that a key must have; nil for any, and `.max` where none will do.
+    /// Returns the version that the key must have: nil if any version is acceptable, or `.max` if none is.
     ///
-    /// `isChosen`: The client has named it, so that there is no second try.
+    /// `isChosen` is true if the client specified the version, in which case a conflict is not retried.
     private func expectedVersion(
         by preconditions: Preconditions,
         of key: DataKey
@@ -171,7 +173,7 @@ struct MapRoutes {
         Problem(.notFound, "can't find the key in \(key.space): it was never set, was removed, or its time has passed")
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     static func response(version: UInt64, status: HTTPResponse.Status = .ok) -> Response {
         self.response("{\"version\":\(version)}", version: version, status: status)

@@ -3,11 +3,15 @@ import Engine
 import FoundationEssentials
 import WireFormat
 
-/// Entries of maps and queues as people write them: `{"key":"ann","value":{"age":30}}`, and an item without a key.
+/// The human-readable form of map entries and queue items, such as `{"key":"ann","value":{"age":30}}`.
 ///
-/// JSON has no keywords, symbols and sets: they become texts and arrays.
+/// A queue item has no key.
+///
+/// JSON has no keywords, symbols or sets, so they become strings and arrays.
 package enum PlainEntry {
-    /// What a line of a snapshot says; nil for one that has no entry.
+    /// Converts a snapshot line to the human-readable form.
+    ///
+    /// Returns nil if the line contains no entry.
     package static func line(ofSnapshot line: [UInt8]) throws(PlainEntryError) -> String? {
         let entries: [DataStore.Entry]
         do { entries = try SnapshotLines.entries(in: line) } catch { throw PlainEntryError(reason: error.detail) }
@@ -20,7 +24,7 @@ package enum PlainEntry {
         return document.text
     }
 
-    /// The line of a snapshot that has an entry come into a map or queue, such as `map:users`.
+    /// Converts a human-readable entry to a snapshot line for a map or queue, such as `map:users`.
     package static func snapshotLine(of line: [UInt8], in space: String) throws(PlainEntryError) -> String {
         do {
             return try ValueDocument.read(line, "the line") { value, _ in try self.entry(value, in: space) }
@@ -69,7 +73,7 @@ package enum PlainEntry {
     }
 }
 
-/// Why a line can't be used.
+/// An error in an entry line.
 package struct PlainEntryError: Error, CustomStringConvertible {
     let reason: String
 

@@ -3,17 +3,17 @@ import HTTPTypes
 import Hummingbird
 import WireFormat
 
-/// The queues of programs.
+/// The routes for the queues of programs.
 ///
-/// | request | |
+/// | Request | Effect |
 /// | --- | --- |
-/// | `POST /v1/queues/NAME` | adds the body as the last item, at once or after `delay=10s` |
-/// | `POST /v1/queues/NAME/take?wait=20s` | removes the first item and answers it; 204 where there is none |
-/// | `POST /v1/queues/NAME/lease?for=30s` | answers the first item, which comes again unless it is finished in time |
-/// | `DELETE /v1/queues/NAME/ITEM` | finishes an item that was leased |
-/// | `GET /v1/queues/NAME` | how many items there are, and some of them, which stay |
+/// | `POST /v1/queues/NAME` | appends the body as an item, now or after `delay=10s` |
+/// | `POST /v1/queues/NAME/take?wait=20s` | removes and returns the first item, or returns 204 if there is none |
+/// | `POST /v1/queues/NAME/lease?for=30s` | returns the first item, which is redelivered unless it is finished in time |
+/// | `DELETE /v1/queues/NAME/ITEM` | finishes a leased item |
+/// | `GET /v1/queues/NAME` | returns the item counts and a page of items, without removing them |
 ///
-/// An item that was leased `attempts=5` times, and never finished, goes to the failures: `GET /v1/queues/NAME/failures`.
+/// An item that is leased `attempts=5` times without being finished is moved to `GET /v1/queues/NAME/failures`.
 struct QueueRoutes {
     let data: DataAccess
 
@@ -114,7 +114,7 @@ struct QueueRoutes {
 
     // MARK: Waiting
 
-    /// Answers an item as soon as `take` finds one.
+    /// Responds with an item as soon as `take` finds one.
     private func wait(
         _ request: Request,
         _ context: ControlContext,
@@ -126,7 +126,7 @@ struct QueueRoutes {
         defer { self.data.watch.end(ticket) }
         let end = ContinuousClock.now + .milliseconds(wait)
         let presence = await context.presence()
-        // What is taken for somebody who is gone would be lost.
+        // An item taken for a client that has disconnected would be lost.
         while !presence.isGone {
             if let item = try await take() { return MapRoutes.response(item) }
             repeat {
@@ -148,7 +148,7 @@ struct QueueRoutes {
         }
         if let known = try await remembered.answer(from: self.data) { return known.text }
         for _ in 0..<DataAccess.attemptLimit {
-            // What is remembered must be known before.
+            // The response is stored in the same transaction, so the item must be read first.
             guard let item = try await self.data.extent(of: queue).first else { return nil }
             let operation = DataTransaction.Operation.take(queue, number: item.number, attempt: item.attempt)
             let transaction = DataTransaction(operations: [operation])
@@ -185,7 +185,9 @@ struct QueueRoutes {
         )
     }
 
-    /// What an answer calls an item: which one it is, and how often it was given out; nil for another text.
+    /// Parses an item ID, which consists of the item's number and its delivery attempt.
+    ///
+    /// Returns nil if it is malformed.
     static func item(_ text: String) -> (number: UInt64, attempt: UInt16)? {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let number = UInt64(parts[0]), let attempt = UInt16(parts[1]) else { return nil }

@@ -5,20 +5,20 @@ import DataCore
 import HummingbirdCore
 import RaftKV
 
-/// A request with an `Idempotency-Key`, whose fingerprint and answer are stored in the transaction that executes it.
+/// A request with an `Idempotency-Key`, whose fingerprint and response are stored in the transaction that executes it.
 struct RememberedRequest: Sendable {
     typealias Answer = (text: String, version: UInt64?)
 
     static let space = KeySpace.requests.rawValue
 
-    /// How long a retry is recognised.
+    /// The period during which a retry is recognised.
     static let milliseconds: Int64 = 600_000
 
-    /// The row with the fingerprint, followed by the answer.
+    /// The key of the row that holds the fingerprint followed by the response.
     private let key: DataKey
     private let fingerprint: [UInt8]
 
-    /// The row in which earlier releases store the answer.
+    /// The key of the row in which earlier releases store the response.
     private let legacyKey: DataKey
 
     /// Whether a retry may reach a node of an earlier release.
@@ -45,22 +45,22 @@ struct RememberedRequest: Sendable {
         self.writesLegacyRow = await data.node.version(of: .raftKV) < KeyValueCommand.fingerprintVersion
     }
 
-    /// The rows that exist if the request was executed before.
+    /// The keys of the rows that exist if the request was executed before.
     var keys: [DataKey] { [self.key, self.legacyKey] }
 
-    /// The number that earlier releases give to the question of this request.
+    /// The reply number that earlier releases use when this request is sent to an actor.
     var legacyNumber: Int64 { self.legacyKey.key.prefix(8).reduce(0) { $0 << 8 | Int64($1) } & .max }
 
-    /// The number for a question of this request to an actor.
+    /// The reply number to use when this request is sent to an actor, or nil if any number will do.
     var questionNumber: Int64? { self.writesLegacyRow ? self.legacyNumber : nil }
 
-    /// The rows that record the request.
+    /// Returns the rows that record the request.
     func rows(answer: String) -> [(key: DataKey, value: [UInt8])] {
         [(self.key, self.fingerprint + answer.utf8)]
             + (self.writesLegacyRow ? [(self.legacyKey, Array(answer.utf8))] : [])
     }
 
-    /// The transaction, so that it happens once; `answer` is what is remembered.
+    /// Returns the transaction extended so that it commits at most once and stores `answer` as the response.
     func once(_ transaction: DataTransaction, answer: String) -> DataTransaction {
         var transaction = transaction
         transaction.reads.insert(contentsOf: self.keys.map { DataTransaction.Read($0, version: 0) }, at: 0)
@@ -70,9 +70,9 @@ struct RememberedRequest: Sendable {
         return transaction
     }
 
-    /// Returns the answer to the first execution, or nil if there was none.
+    /// Returns the response to the first execution, or nil if there was none.
     ///
-    /// - Throws: A different request has used the key.
+    /// - Throws: An error if a different request has used the key.
     func answer(in row: (DataKey) -> (value: [UInt8], version: UInt64?)?) throws(Problem) -> Answer? {
         guard let (value, version) = row(self.key) else {
             return row(self.legacyKey).map { (String(decoding: $0.value, as: UTF8.self), $0.version) }
@@ -81,7 +81,7 @@ struct RememberedRequest: Sendable {
         return (String(decoding: value.dropFirst(self.fingerprint.count), as: UTF8.self), version)
     }
 
-    /// Reads the answer to the first execution from the log.
+    /// Reads the response to the first execution from the log.
     func answer(from data: DataAccess) async throws -> (text: String, version: UInt64)? {
         let rows = Array(zip(self.keys, try await data.rows(self.keys)))
         let answer = try self.answer { key in rows.first { $0.0 == key }?.1.map { ($0.value, $0.version) } }
@@ -91,15 +91,17 @@ struct RememberedRequest: Sendable {
 
 extension DataAccess {
     enum Commit {
-        /// `answer`: What goes to the client; of a request that came before, what that was answered.
+        /// The transaction committed.
+        ///
+        /// `answer` is the response for the client; for a retry, it is the original response.
         case done(version: UInt64, items: [QueueItem?], answer: String)
-        /// Somebody has changed what was read.
+        /// Another transaction changed a row that was read.
         case conflict
-        /// The item of this operation isn't there.
+        /// The queue item that this operation refers to does not exist.
         case missing(operation: Int)
     }
 
-    /// Carries out a transaction, once for a request that is remembered.
+    /// Commits a transaction, at most once if the request has an idempotency key.
     func commit(
         _ transaction: DataTransaction,
         for request: RememberedRequest?,
@@ -108,7 +110,7 @@ extension DataAccess {
         switch try await self.commit(request?.once(transaction, answer: answer) ?? transaction) {
         case .done(let version, let items): return .done(version: version, items: items, answer: answer)
         case .conflict:
-            // Whoever sends it again finds what it did.
+            // A retry conflicts with the rows of its first execution, so return the stored response.
             if let known = try await request?.answer(from: self) {
                 return .done(version: known.version, items: [], answer: known.text)
             }

@@ -6,19 +6,19 @@ import FoundationEssentials
 import HTTPTypes
 import Hummingbird
 
-/// What the path and the query of a request say, as `/v1/maps/NAME/KEY?ttl=10s` does.
+/// The parsed path and query of a request, such as `/v1/maps/NAME/KEY?ttl=10s`.
 struct RequestPath {
-    /// What stands behind `/v1/maps/`, up to the next slash.
+    /// The path segment after `/v1/maps/`.
     let name: String
 
-    /// Everything behind that, with its slashes; nil where there is nothing.
+    /// The rest of the path after the name, including slashes, or nil if there is none.
     let rest: [UInt8]?
 
     private static let waitLimit: Int64 = 60_000
 
     init(_ request: Request) throws(Problem) { try self.init(request.uri.path) }
 
-    /// `path`: Without a query.
+    /// Parses a path without a query.
     init(_ path: String) throws(Problem) {
         let parts = path.utf8.split(separator: UInt8(ascii: "/"), maxSplits: 3)
         let decoded = parts.dropFirst(2).compactMap { PercentCoding.decode($0) }
@@ -34,7 +34,9 @@ struct RequestPath {
         self.rest = decoded.count > 1 ? decoded[1] : nil
     }
 
-    /// The canonical encoding of what stands behind the name: a text, or with `key=json` any value.
+    /// Returns the canonical encoding of the key after the name.
+    ///
+    /// The key is a string, or any value with `key=json`.
     func key(of request: Request) throws -> [UInt8]? {
         guard let rest else { return nil }
         switch request.uri.queryParameters.get("key") {
@@ -47,7 +49,7 @@ struct RequestPath {
 
     // MARK: Queries
 
-    /// A span of time such as `ttl=10s`, in milliseconds; nil where it is missing.
+    /// Returns a duration parameter such as `ttl=10s` in milliseconds, or nil if it is missing.
     static func span(_ name: Substring, of request: Request, atLeast minimum: Int64 = 0) throws(Problem) -> Int64? {
         guard let text = request.uri.queryParameters.get(String(name)) else { return nil }
         return try self.milliseconds(of: text, for: String(name), atLeast: minimum)
@@ -61,12 +63,12 @@ struct RequestPath {
         return TimeSpan.milliseconds(of: value) ?? 0
     }
 
-    /// How long a request may wait for what it asks: a minute at most; nil where it doesn't.
+    /// Returns the `wait` parameter, capped at one minute, or nil if the request does not wait.
     static func wait(of request: Request) throws(Problem) -> Int64? {
         try self.span("wait", of: request).map { min($0, self.waitLimit) }
     }
 
-    /// Where a page begins: the `next` of the one before.
+    /// Returns the key after which a page starts, taken from the `next` cursor of the previous page.
     static func after(of request: Request) throws(Problem) -> DataKey? {
         guard let text = request.uri.queryParameters.get("after") else { return nil }
         guard let key = self.key(fromCursor: text) else {
@@ -75,7 +77,7 @@ struct RequestPath {
         return key
     }
 
-    /// What people pass on without looking into it.
+    /// Returns an opaque pagination cursor for a key.
     static func cursor(of key: DataKey) -> String {
         Data(key.bytes).base64EncodedString().filter { $0 != "=" }
             .replacing("+", with: "-").replacing("/", with: "_")

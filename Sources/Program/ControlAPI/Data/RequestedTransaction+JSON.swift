@@ -2,9 +2,11 @@ import DataCore
 import Engine
 import HTTPTypes
 
-/// The body of `POST /v1/transactions`.
+/// Parsing of the body of `POST /v1/transactions`.
 extension RequestedTransaction {
-    /// The fields of an operation that aren't read yet: what is left at the end was a slip.
+    /// The fields of an operation that have not been read yet.
+    ///
+    /// Any that remain at the end are errors.
     private struct Fields {
         private var values: [String: Value] = [:]
         private let place: Int
@@ -42,7 +44,9 @@ extension RequestedTransaction {
             return encoded
         }
 
-        /// A span of time as text or in milliseconds; nil where it isn't there.
+        /// Reads a duration given as a string or in milliseconds.
+        ///
+        /// Returns nil if the field is missing.
         mutating func span(_ name: String, atLeast minimum: Int64) throws(Problem) -> Int64? {
             guard let value = self.values.removeValue(forKey: name) else { return nil }
             let text = value.has(.integer) ? "\(value.integer)" : value.has(.string) ? value.text.string : "?"
@@ -58,7 +62,7 @@ extension RequestedTransaction {
 
     private static let names = "get, put, remove, add, append, test, enqueue, dequeue and finish"
 
-    /// - Throws: The body isn't one of a transaction.
+    /// Parses a request body, and throws if it is not a valid transaction.
     init(json: [UInt8]) throws {
         self = try ValueDocument.read(json, "the body") { value, _ in
             let isObject = value.has(.map) && value.count == 1 && value.pairs[0].text.string == "operations"

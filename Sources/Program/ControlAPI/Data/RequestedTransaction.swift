@@ -3,10 +3,11 @@ import Engine
 import HTTPTypes
 import WireFormat
 
-/// Several operations that somebody asks for, of which all count or none.
+/// A list of operations that a client wants to commit atomically.
 ///
 /// ## Order of calls
-/// ``carryOut(in:)`` a course that knows the rows of ``reads``; again with newer ones if they have changed since.
+/// Call ``carryOut(in:)`` with a `Course` that contains the rows of ``reads``. If those rows change before the commit,
+/// call it again with the newer rows.
 struct RequestedTransaction: Sendable {
     enum Action: Hashable, Sendable {
         case get
@@ -16,15 +17,17 @@ struct RequestedTransaction: Sendable {
         case add([UInt8], milliseconds: Int64?)
         /// Adds an element to a list.
         case append([UInt8], milliseconds: Int64?)
-        /// Has the whole fail unless the row has this version.
+        /// Makes the transaction fail unless the row has this version.
         case testVersion(UInt64)
-        /// The same with a value, in its canonical encoding; nil: there must be none.
+        /// Makes the transaction fail unless the row has this canonically encoded value.
+        ///
+        /// Nil requires that the row does not exist.
         case testValue([UInt8]?)
         case enqueue([UInt8], milliseconds: Int64)
         case dequeue
         case finish(number: UInt64, attempt: UInt16)
 
-        /// Whether it depends on the row that there is.
+        /// Whether the action depends on the current row.
         fileprivate var isReading: Bool {
             switch self {
             case .get, .add, .append, .testVersion, .testValue: true
@@ -32,7 +35,7 @@ struct RequestedTransaction: Sendable {
             }
         }
 
-        /// Whether only the log knows what comes of it.
+        /// Whether the result depends on a queue item and is therefore known only at commit.
         fileprivate var needsItem: Bool {
             switch self {
             case .dequeue, .finish: true
@@ -44,37 +47,39 @@ struct RequestedTransaction: Sendable {
     struct Operation: Hashable, Sendable {
         let action: Action
 
-        /// The row or the queue.
+        /// The key of the row or queue.
         let key: DataKey
     }
 
-    /// What is answered for an operation.
+    /// The result of an operation.
     enum Answer: Hashable, Sendable {
         case json(String)
-        /// This value, which has the version that the commit makes.
+        /// A value written by this transaction, whose version is assigned at commit.
         case written(String)
-        /// The item that the log gives for it: by its place among those.
+        /// A queue item that the commit returns, identified by its index among those items.
         case item(Int)
     }
 
-    /// What transactions do that are carried out one after the other, as a single one.
+    /// The combined effects of transactions that are executed in sequence and committed as one.
     struct Course: Sendable {
-        /// The rows that are known, as the transactions leave them.
+        /// The known rows, including the changes made so far.
         fileprivate var entries: [DataKey: Entry?]
         private(set) var transaction: DataTransaction
 
-        /// What the operations write.
+        /// The number of bytes that the operations write.
         private(set) var byteCount = 0
         private var places: [DataKey: Int] = [:]
 
-        /// `rows`: Those of the keys, of one moment.
+        /// Starts from the given keys and their rows, which must come from one consistent snapshot.
         init(_ keys: [DataKey], _ rows: [DataStore.Row?]) {
             self.entries = Dictionary(uniqueKeysWithValues: zip(keys, rows.map { $0.map { Entry($0) } }))
             let reads = zip(keys, rows).map { DataTransaction.Read($0, version: $1?.version ?? 0) }
             self.transaction = DataTransaction(reads: reads, operations: [])
         }
 
-        /// What a row has now: with its version, unless a transaction has written it.
+        /// Returns a row's current value.
+        ///
+        /// The version is nil if one of the transactions has written the row.
         func value(_ key: DataKey) -> (value: [UInt8], version: UInt64?)? {
             self.entries[key].flatMap(\.self).map { ($0.value, $0.version) }
         }
@@ -97,7 +102,7 @@ struct RequestedTransaction: Sendable {
             self.byteCount += byteCount
         }
 
-        /// Of all that happens to a row only the last counts.
+        /// Records a write to a row, replacing any earlier write to it.
         private mutating func change(_ key: DataKey, _ operation: DataTransaction.Operation) {
             if let place = self.places[key] {
                 self.transaction.operations[place] = operation
@@ -110,18 +115,20 @@ struct RequestedTransaction: Sendable {
 
     let operations: [Operation]
 
-    /// The rows that must be known, each once.
+    /// The keys of the rows that must be read, without duplicates.
     let reads: [DataKey]
 
     static let operationsLimit = 1_000
 
-    /// Whoever appends to a list writes all of it.
+    /// The maximum number of bytes that a transaction may write.
+    ///
+    /// Appending to a list rewrites the whole list.
     private static let bytesLimit = 16 << 20
 
     init(_ operations: [Operation]) {
         self.operations = operations
         var seen: Set<DataKey> = []
-        // What was written before is known.
+        // A row that an earlier operation wrote does not need to be read.
         self.reads = operations.filter { operation in
             let isFirst = seen.insert(operation.key).inserted
             return isFirst && operation.action.isReading
@@ -130,10 +137,10 @@ struct RequestedTransaction: Sendable {
 
     var takesItems: Bool { self.operations.contains { $0.action == .dequeue } }
 
-    /// Whether it must be alone in its course.
+    /// Whether the transaction takes or finishes queue items, and so cannot be batched with others.
     var needsItems: Bool { self.operations.contains { $0.action.needsItem } }
 
-    /// Whether it changes nothing, whatever there is.
+    /// Whether the transaction is read-only.
     var isReading: Bool {
         self.operations.allSatisfy { operation in
             switch operation.action {
@@ -143,16 +150,17 @@ struct RequestedTransaction: Sendable {
         }
     }
 
-    /// Whether it reads a row that a transaction before it has written, whose version nobody knows yet.
+    /// Returns whether the transaction gets a row that an earlier one in the batch has written, so that its version is
+    /// not yet known.
     func readsNews(of course: Course) -> Bool {
         self.operations.contains { operation in
             operation.action == .get && course.value(operation.key).map { $0.version == nil } ?? false
         }
     }
 
-    /// Does the operations, one after the other.
+    /// Executes the operations in order.
     ///
-    /// - Throws: One can't be done, or a test doesn't hold: then the course is of no use.
+    /// - Throws: An error if an operation or a test fails. `course` must then be discarded.
     func carryOut(in course: inout Course) throws(Problem) -> [Answer] {
         var answers: [Answer] = []
         for (place, operation) in self.operations.enumerated() {
@@ -177,11 +185,11 @@ struct RequestedTransaction: Sendable {
 
     // MARK: One operation
 
-    /// A row as the operations before have left it.
+    /// A row as modified by the preceding operations.
     fileprivate struct Entry: Sendable {
         let value: [UInt8]
 
-        /// Nil for one that the transaction itself has written.
+        /// The row's version, or nil if the transaction itself has written the row.
         let version: UInt64?
 
         init(value: [UInt8]) {
@@ -200,7 +208,9 @@ struct RequestedTransaction: Sendable {
         var isTest = false
     }
 
-    /// - Returns: Nil for an item, which is known when all is done.
+    /// Executes one operation.
+    ///
+    /// Returns nil for a queue item, which is known only after the commit.
     private static func perform(_ operation: Operation, _ course: inout Course) throws(Refusal) -> Answer? {
         let key = operation.key
         let entry = course.entries[key].flatMap(\.self)
@@ -247,7 +257,9 @@ struct RequestedTransaction: Sendable {
         ValueDocument.decode(value) { value, _ in try? ValueDocument.encodedKey(value) }.flatMap(\.self)
     }
 
-    /// Nothing counts as 0.
+    /// Returns the encoded sum.
+    ///
+    /// A missing value is treated as 0.
     private static func sum(_ value: [UInt8]?, _ number: [UInt8]) throws(Refusal) -> [UInt8] {
         var sum = NumberSum()
         for summand in [value, number].compactMap(\.self) {
@@ -269,7 +281,9 @@ struct RequestedTransaction: Sendable {
         return encoded
     }
 
-    /// Nothing counts as an empty list.
+    /// Returns the encoded list with an element appended.
+    ///
+    /// A missing value is treated as an empty list.
     private static func list(_ value: [UInt8]?, appending element: [UInt8]) throws(Refusal) -> [UInt8] {
         let list = ValueDocument.decode(element) { element, arena -> [UInt8]? in
             let known = value.map { try? ValueCodec.decode($0, in: &arena) } ?? Value(.list, bits: 0)
@@ -294,7 +308,9 @@ struct RequestedTransaction: Sendable {
 }
 
 extension RequestedTransaction {
-    /// The answers as a list of JSON; `version`: that of the commit, nil where it isn't known yet.
+    /// Returns the results as a JSON array.
+    ///
+    /// `version` is the commit's version, or nil if it is not yet known.
     static func text(of answers: [Answer], version: UInt64?, items: [QueueItem?]) -> String {
         let texts = answers.map { answer in
             switch answer {

@@ -6,16 +6,17 @@ import HTTPTypes
 import ProgramRuntime
 import WireFormat
 
-/// A copy of the data as lines of JSON, some at a time.
+/// An encoder that writes a snapshot of the store as JSON lines, one chunk at a time.
 ///
-/// The first line names the spaces, then come rows, then the items of queues, and the last line says how many there were:
+/// The first line lists the spaces. The rows follow, then the queue items, and the last line holds the number of
+/// entries:
 ///
 ///     {"spaces":["map:users"]}
 ///     {"row":"map:users","key":"BnVzZXI6MQ","value":"BAEAAAAAAAAA","milliseconds":5000}
 ///     {"item":"queue:orders","key":"","value":"BmE"}
 ///     {"end":2}
 ///
-/// Keys and contents are base64 of their encoding, as JSON doesn't have all values of the language.
+/// Keys and values are binary-encoded and then written as base64, because JSON cannot represent all FluentAI values.
 struct SnapshotLines: Sendable {
     private enum Place {
         case start
@@ -28,23 +29,27 @@ struct SnapshotLines: Sendable {
     private let isWanted: Set<String>
     private var place = Place.start
 
-    /// Of the bucket before; a queue may have more than goes at a time.
+    /// The remaining entries of the current bucket.
+    ///
+    /// A queue may not fit in one chunk.
     private var entries: ArraySlice<DataStore.Entry> = []
     private var count = 0
 
     private static let partBytes = 1 << 20
 
-    /// What clients wait for, and what jobs run and have done, belongs to this cluster alone.
+    /// Returns whether a space holds pending client requests or job state, which are meaningful only in this cluster.
     private static func isPassing(_ space: String) -> Bool { !space.contains(":") }
 
-    /// `spaces`: Nil for all but those of clients and jobs.
+    /// Creates an encoder for the given spaces.
+    ///
+    /// Nil selects all spaces except those of clients and jobs.
     init(of store: DataStore, spaces: Set<String>?) {
         self.store = store
         self.spaces = store.bytes.keys.filter { spaces?.contains($0) ?? !Self.isPassing($0) }.sorted()
         self.isWanted = Set(self.spaces)
     }
 
-    /// The next lines, about a mebibyte; nil behind the last.
+    /// Returns the next chunk of lines, about 1 MiB, or nil after the last chunk.
     mutating func next() -> String? {
         var text = ""
         while text.utf8.count < Self.partBytes {
@@ -55,7 +60,7 @@ struct SnapshotLines: Sendable {
             }
             switch self.place {
             case .start:
-                // A restore skips the smaller versions in any case.
+                // A restore always skips the versions below the margin.
                 let version = self.store.changes.newest
                 let head = JSONValue([
                     "spaces": .array(self.spaces.map { .string($0) }),
@@ -66,7 +71,8 @@ struct SnapshotLines: Sendable {
             case .bucket(let kind, let number) where number < DataKey.bucketCount:
                 self.entries = self.store.entries(kind, inBucket: number, of: self.isWanted.contains)[...]
                 self.place = .bucket(kind, number + 1)
-            // An actor that gets a letter before its state begins anew.
+            // Rows come first, because an actor that got a message before its state would restart from its initial
+            // state.
             case .bucket(.row, _): self.place = .bucket(.item, 0)
             case .bucket(.item, _):
                 text += "{\"end\":\(self.count)}\n"
@@ -89,10 +95,10 @@ struct SnapshotLines: Sendable {
 
     // MARK: Reading
 
-    /// The rows and items of some lines; the first and the last of a file are passed over.
+    /// Returns the rows and items in some lines, skipping the header and the end marker.
     static func entries(in text: [UInt8]) throws(Problem) -> [DataStore.Entry] { try self.read(text).entries }
 
-    /// Also returns the version of the saved store, or 0 if the lines do not have it.
+    /// Returns the entries and the version of the saved store, which is 0 if the lines do not contain it.
     static func read(_ text: [UInt8]) throws(Problem) -> (entries: [DataStore.Entry], version: UInt64) {
         var entries: [DataStore.Entry] = []
         var version: UInt64 = 0
@@ -119,14 +125,14 @@ struct SnapshotLines: Sendable {
     }
 
     private struct Line {
-        /// Nil for the first and the last line.
+        /// The kind and space of the entry, or nil for the first and the last line.
         var place: (kind: DataStore.Entry.Kind, space: String)?
         var key: Data?
         var value: Data?
         var milliseconds: Int64?
         var version: UInt64 = 0
 
-        /// - Throws: It isn't an object, or has something else in it.
+        /// Parses a line, and throws if it is not an object or has an unknown field.
         init(_ object: Value) throws {
             guard object.has(.map) else { throw Problem.otherVersions }
             for index in 0..<object.count {

@@ -1,30 +1,35 @@
 import DataCore
 
-/// Transactions of several clients that are committed as one: each sees what those before it did.
+/// Transactions of several clients that are committed as one.
+///
+/// Each sees the effects of those before it.
 ///
 /// ## Order of calls
-/// ``add(_:)`` in their order, until one is refused; when ``transaction`` is committed, ``answer(_:version:items:)`` for each.
+/// Call ``add(_:)`` for the transactions in order, until it returns false. After committing ``transaction``, call
+/// ``answer(_:version:items:)`` for each one.
 struct TransactionBatch: Sendable {
     struct Member: Sendable {
         let requested: RequestedTransaction
 
-        /// Nil for one that may happen as often as it comes.
+        /// The idempotency record, or nil if the request has no idempotency key.
         let remembered: RememberedRequest?
 
         var reads: [DataKey] { self.requested.reads + (self.remembered?.keys ?? []) }
     }
 
-    /// What a client is told.
+    /// The response for a client.
     struct Answer: Sendable {
         let text: String
 
-        /// Nil where nothing was to be changed.
+        /// The commit's version, or nil if nothing was written.
         let version: UInt64?
     }
 
     private enum Outcome: Sendable {
         case done([RequestedTransaction.Answer])
-        /// What is remembered of it; the version is missing if it is done only now.
+        /// The stored response of an idempotent request.
+        ///
+        /// The version is nil if this is its first execution.
         case known(String, version: UInt64?)
         case refused(Problem)
     }
@@ -33,16 +38,21 @@ struct TransactionBatch: Sendable {
     private var outcomes: [Outcome] = []
     private var isClosed = false
 
-    /// Bytes after which nothing is added.
+    /// The number of written bytes at which the batch is full.
     private static let bytesLimit = 4 << 20
 
-    /// `rows`: Those of the keys that all of them read, of one moment.
+    /// Starts a batch from the keys that its transactions read and their rows, which must come from one consistent
+    /// snapshot.
     init(_ keys: [DataKey], _ rows: [DataStore.Row?]) { self.course = RequestedTransaction.Course(keys, rows) }
 
-    /// With the reads; it has no operations where nothing is to be changed.
+    /// The combined transaction, including its reads.
+    ///
+    /// It has no operations if nothing is written.
     var transaction: DataTransaction { self.course.transaction }
 
-    /// - Returns: False for one that is for the next batch; the first is always taken.
+    /// Adds a transaction, or returns false if it must wait for the next batch.
+    ///
+    /// The first one is always accepted.
     mutating func add(_ member: Member) -> Bool {
         let requested = member.requested
         if !self.outcomes.isEmpty {
@@ -58,7 +68,7 @@ struct TransactionBatch: Sendable {
     }
 
     private mutating func outcome(of member: Member) -> Outcome {
-        // One that is refused changes nothing.
+        // Work on a copy, so that a rejected transaction changes nothing.
         var course = self.course
         do {
             if let known = try member.remembered?.answer(in: course.value) {
@@ -77,7 +87,7 @@ struct TransactionBatch: Sendable {
         }
     }
 
-    /// What the member at a place is told, when the transaction was committed with this version and these items.
+    /// Returns the response for the member at an index, given the version and items of the commit.
     func answer(_ place: Int, version: UInt64?, items: [QueueItem?]) throws(Problem) -> Answer {
         switch self.outcomes[place] {
         case .done(let answers):

@@ -4,10 +4,11 @@ import NIOCore
 import NIOPosix
 import Synchronization
 
-/// Transactions that change what others of this node change too: they wait in line and are committed together, where each alone
-/// would find again and again that another one was faster.
+/// A queue that batches this node's transactions on contended keys.
 ///
-/// Whoever comes first commits its own with those that wait, and then the next one does.
+/// Committed separately, they would conflict repeatedly.
+///
+/// The first caller commits its transaction together with the waiting ones, and then hands over to the next caller.
 ///
 /// Isolation: any thread.
 final class TransactionLine: Sendable {
@@ -15,7 +16,7 @@ final class TransactionLine: Sendable {
     typealias Answer = TransactionBatch.Answer
 
     private enum Turn: Sendable {
-        /// It is to commit its own, with others.
+        /// The caller must commit its own transaction together with the waiting ones.
         case first
         case done(Result<Answer, any Error>)
     }
@@ -27,9 +28,9 @@ final class TransactionLine: Sendable {
 
     private enum Round {
         case told(Result<Answer, any Error>)
-        /// Somebody else was faster.
+        /// The batch conflicted with another transaction.
         case overtaken
-        /// One of several asks for what can't be: perhaps another one.
+        /// The batch was rejected, possibly because of another member's transaction.
         case refusedTogether
     }
 
@@ -37,7 +38,7 @@ final class TransactionLine: Sendable {
         var isBusy = false
         var waiting: [Waiting] = []
 
-        /// What was fought for last, and until when it counts as such.
+        /// The most recently contended keys, and the time until which they are treated as contended.
         var keys: Set<DataKey> = []
         var end = ContinuousClock.now
     }
@@ -45,17 +46,21 @@ final class TransactionLine: Sendable {
     private let data: DataAccess
     private let state = Mutex(State())
 
-    /// So many wait at most; others are refused.
+    /// The maximum number of waiting transactions.
+    ///
+    /// Further ones are rejected.
     private static let waitingLimit = 16_384
     private static let batchLimit = 256
     private static let memory = Duration.seconds(1)
 
-    /// Other nodes, which are farther from the log, would never have a chance without pauses.
+    /// The range of the random pause before each attempt.
+    ///
+    /// Without it, nodes that are farther from the leader would starve.
     private static let pauseMicroseconds: ClosedRange<Int64> = 0...3_000
 
     init(_ data: DataAccess) { self.data = data }
 
-    /// Whether others have lately been in the way of those who read the same.
+    /// Returns whether the transaction reads a key that was recently contended.
     func isMeant(_ member: Member) -> Bool {
         self.state.withLock { state in
             !state.keys.isEmpty && state.end > .now && member.requested.reads.contains { state.keys.contains($0) }
@@ -124,7 +129,7 @@ final class TransactionLine: Sendable {
         }
     }
 
-    /// Tells all others what came of theirs, or has them wait again.
+    /// Commits one batch, and either gives each of the other members its result or puts it back in the queue.
     private func commit(_ own: Member, _ others: [Waiting], _ priority: DataTransaction.Priority?) async -> Round {
         let members = [own] + others.map(\.member)
         var seen: Set<DataKey> = []
@@ -145,7 +150,7 @@ final class TransactionLine: Sendable {
                 _ = try? await self.data.commit(transaction)
             }
         } catch {
-            // Nobody knows more of the others.
+            // The outcome is equally unknown for the other members.
             for other in others { other.continuation.resume(returning: .done(.failure(error))) }
             return .told(.failure(error))
         }

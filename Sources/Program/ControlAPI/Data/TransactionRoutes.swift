@@ -3,21 +3,21 @@ import HTTPTypes
 import Hummingbird
 import WireFormat
 
-/// `POST /v1/transactions`: operations on maps and queues of which all count or none, and that see the state of one moment.
+/// The route `POST /v1/transactions`, which applies operations on maps and queues atomically to a consistent snapshot.
 ///
-/// | `op` | does | is answered |
+/// | `op` | Effect | Result |
 /// | --- | --- | --- |
 /// | `get` | reads a key | `{"value": …, "version": 7}`, or null |
-/// | `put`, `remove` | sets or removes it | null |
+/// | `put`, `remove` | sets or removes a key | null |
 /// | `add` | adds `value` to a number | the sum |
-/// | `append` | adds `value` to a list | null |
-/// | `test` | has all fail with 412 unless the key has this `value` or `version` | null |
+/// | `append` | appends `value` to a list | null |
+/// | `test` | fails the transaction with 412 unless the key has this `value` or `version` | null |
 /// | `enqueue`, `dequeue`, `finish` | as in ``QueueRoutes`` | null, or the item |
 struct TransactionRoutes {
     let data: DataAccess
     private let line: TransactionLine
 
-    /// Of all values together.
+    /// The maximum size of the body, including all values.
     private static let bodyBytesLimit = 8 << 20
 
     init(data: DataAccess) {
@@ -49,12 +49,14 @@ struct TransactionRoutes {
         return MapRoutes.response(document.text)
     }
 
-    /// Nil where somebody else was faster.
+    /// Commits a transaction without batching.
+    ///
+    /// Returns nil if it conflicts.
     private func commitAlone(_ member: TransactionBatch.Member) async throws -> TransactionBatch.Answer? {
         let keys = member.reads
         var batch = TransactionBatch(keys, try await self.data.rows(keys))
         _ = batch.add(member)
-        // What only reads has seen one moment already.
+        // A read-only transaction has already seen a consistent snapshot and needs no commit.
         guard !batch.transaction.operations.isEmpty else { return try batch.answer(0, version: nil, items: []) }
         switch try await self.data.commit(batch.transaction) {
         case .done(let version, let items): return try batch.answer(0, version: version, items: items)
@@ -66,7 +68,7 @@ struct TransactionRoutes {
 }
 
 extension Problem {
-    /// Of a transaction that was to finish it.
+    /// The error for a transaction that finishes an item that it no longer holds.
     static var missingItem: Problem {
         Problem(
             .preconditionFailed,

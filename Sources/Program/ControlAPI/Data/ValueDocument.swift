@@ -4,13 +4,17 @@ import FoundationEssentials
 import HTTPTypes
 import WireFormat
 
-/// Values as the data have them, encoded, and as JSON, as requests and answers do.
+/// Conversions between the store's binary encoding of values and the JSON of requests and responses.
 enum ValueDocument {
-    /// What reading a body may take beside it: many short values need more than their text.
+    /// The memory limit for parsing a body, as a multiple of its size.
+    ///
+    /// Many short values need more memory than their text.
     private static let memoryFactor = 64
     private static let memoryBytes = 1 << 20
 
-    /// Has the value of a JSON text used while it is there; `noun` is what the text is: `the body`.
+    /// Parses JSON and passes the value to `body`, during which it is valid.
+    ///
+    /// `noun` names the text in errors, such as `the body`.
     static func read<Result>(
         _ json: [UInt8],
         _ noun: String,
@@ -31,10 +35,10 @@ enum ValueDocument {
         }
     }
 
-    /// Of a value that goes into a map or a queue.
+    /// Encodes a JSON value for storage in a map or queue.
     static func encoded(json: [UInt8], _ noun: String) throws -> [UInt8] {
         let encoded = try self.read(json, noun) { value, _ in try self.encoded(value) }
-        // A list of short numbers takes more than its text.
+        // A list of small numbers is larger when encoded than as text.
         guard encoded.count <= DataStore.valueBytesLimit else {
             throw Problem(
                 .contentTooLarge,
@@ -51,7 +55,7 @@ enum ValueDocument {
         return buffer.bytes.array
     }
 
-    /// The bytes that equal values have, and no others.
+    /// Returns the canonical encoding, which is the same for two values if and only if they are equal.
     static func encodedKey(_ value: Value) throws(Problem) -> [UInt8] {
         var buffer = ByteBuffer(capacity: 64)
         do { try ValueCodec.encodeKey(value, into: &buffer) } catch { throw self.tooDeep }
@@ -69,19 +73,21 @@ enum ValueDocument {
 
     private static var tooDeep: Problem { Problem(.badRequest, "can't store the value: it is nested too deeply") }
 
-    /// Has an encoded value used while it is there; nil where it can't be read.
+    /// Decodes a value and passes it to `body`, during which it is valid.
+    ///
+    /// Returns nil if it cannot be decoded.
     static func decode<Result>(_ encoded: [UInt8], _ body: (Value, inout Arena) throws -> Result) rethrows -> Result? {
         var arena = Arena(limitBytes: self.memoryBytes + self.memoryFactor * encoded.count, firstBytes: 512)
         guard let value = try? ValueCodec.decode(encoded, in: &arena) else { return nil }
         return try body(value, &arena)
     }
 
-    /// The JSON text of an encoded value; null where it can't be read.
+    /// Returns the JSON text of an encoded value, or `null` if it cannot be decoded.
     static func json(of encoded: [UInt8]) -> String {
         self.decode(encoded) { value, _ in self.json(of: value) } ?? "null"
     }
 
-    /// An encoded value as a member of a larger document.
+    /// Returns an encoded value as a member of a larger JSON document.
     static func member(_ encoded: [UInt8]) -> JSONValue { .encoded(self.json(of: encoded)) }
 
     static func json(of value: Value) -> String {

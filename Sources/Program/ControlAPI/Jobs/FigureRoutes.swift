@@ -6,13 +6,13 @@ import JobsCore
 internal import NodeRuntime
 import ProgramRuntime
 
-/// What the dashboard shows beside jobs and nodes.
+/// The routes that provide the dashboard with programs and metrics.
 ///
-/// | request | |
+/// | Request | Response |
 /// | --- | --- |
-/// | `GET /v1/jobs/ID/program` | the text of a job's program, and how it was submitted |
-/// | `GET /v1/jobs/ID/history` | how a running job was doing in the last hour |
-/// | `GET /v1/load` | what each node has to do, and has room for |
+/// | `GET /v1/jobs/ID/program` | the source of a job's program, and the options with which it was submitted |
+/// | `GET /v1/jobs/ID/history` | the metrics of a running job over the last hour |
+/// | `GET /v1/load` | the load and capacity of each node |
 struct FigureRoutes {
     let node: ClusterNode
     let runtime: RuntimeConfiguration

@@ -5,9 +5,9 @@ import HTTPTypes
 internal import JobManagement
 import JobsCore
 
-/// How a submission relates to the other jobs of the same program.
+/// The relation of a submission to the other jobs of the same program.
 struct JobDeployment {
-    /// Set if the submission must be refused when a job of the same name is newer than this.
+    /// If set, the submission is rejected when a job of the same name is newer than this one.
     var newestJob: UInt64?
     var predecessor: UInt64 = 0
 
@@ -17,12 +17,14 @@ struct JobDeployment {
 }
 
 extension JobRoutes {
-    /// The oldest open jobs of one name that are compiled to see what they define.
+    /// The maximum number of active jobs with one name that are compiled to find out what they define.
+    ///
+    /// The oldest are used.
     private static let namesakesLimit = 64
 
     /// Decides which job a program replaces.
     ///
-    /// - Throws: It conflicts with a job that runs, or cannot continue from that job's state.
+    /// - Throws: An error if the program conflicts with a running job or cannot resume from that job's state.
     func deployment(of program: JobSubmission, _ review: ProgramReview) async throws -> JobDeployment {
         let deployment = JobDeployment(predecessor: program.predecessor)
         guard program.job.isEmpty, review.definesStream || review.definesActors || program.replacesRunning else {
@@ -62,7 +64,7 @@ extension JobRoutes {
         return replacement
     }
 
-    /// A submission without `--replace` may add a second copy of a stream, but not of actors.
+    /// Checks a submission without `--replace`, which may add a second copy of a stream but not of actors.
     private func addition(
         of program: JobSubmission,
         _ review: ProgramReview,
@@ -84,7 +86,7 @@ extension JobRoutes {
         return JobDeployment(predecessor: program.predecessor, remarks: remark.map { [$0] } ?? [])
     }
 
-    /// The open jobs that run the streams or the actors of a whole program, with their source.
+    /// Returns the active jobs that run the streams or the actors of a whole program, with their source.
     private func deployed(among jobs: [JobCatalog.Job]) async throws -> [(job: JobCatalog.Job, review: ProgramReview)] {
         var found: [(job: JobCatalog.Job, review: ProgramReview)] = []
         for listed in jobs.filter({ !$0.state.isTerminal }).prefix(Self.namesakesLimit) {
@@ -112,7 +114,7 @@ extension JobRoutes {
         )
     }
 
-    /// The newest job of a program, if it was cancelled or has failed and no other job has continued from it.
+    /// Returns the newest job of a program if it was cancelled or has failed and no other job has resumed from it.
     private static func interrupted(among namesakes: [JobCatalog.Job], in jobs: [JobCatalog.Job]) -> JobCatalog.Job? {
         guard let last = namesakes.last(where: { $0.program.job.isEmpty && !$0.checkpoints.isEmpty }),
             last.state != .finished
@@ -123,7 +125,7 @@ extension JobRoutes {
         return isOutdated ? nil : last
     }
 
-    /// - Throws: The job is replacing another one, or is being replaced.
+    /// Throws if the job is replacing another job or is being replaced.
     static func checkHasNoHandover(_ id: UInt64, in jobs: [JobCatalog.Job]) throws {
         guard let new = jobs.first(where: { $0.handover != nil && ($0.id == id || $0.program.predecessor == id) })
         else { return }
@@ -158,7 +160,7 @@ extension JobRoutes {
         throw Problem(.conflict, "can't \(purpose): some nodes run an older version of Weir; upgrade them first")
     }
 
-    /// The error for a submission that the catalog has refused.
+    /// Returns the error for a submission that the catalog has rejected.
     func refusal(of program: JobSubmission, newestJob: UInt64?) async throws -> Problem {
         guard newestJob != nil, try await self.jobs.all().count(where: { !$0.state.isTerminal }) < JobCatalog.jobsLimit
         else {

@@ -21,7 +21,7 @@ extension JobRoutes {
                 "can't go on from the cursor '\(cursor ?? "")': take one that an answer gave as next"
             )
         }
-        let result = try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // not before its end
+        let result = try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // There is no result until the job has ended.
         guard let last = result?.jobs.last, last.state == "finished" else {
             let state =
                 switch job.state {
@@ -48,7 +48,7 @@ extension JobRoutes {
         }
     }
 
-    /// Reads from the node that has the output, or here if this is the same.
+    /// Reads a page of output from the node that stores it, or locally if this node sees the same files.
     private func page(
         of job: JobCatalog.Job,
         in output: String,

@@ -13,13 +13,13 @@ extension JobRoutes {
     private struct Scale: Decodable { let parallelism: Int }
     private struct SavepointTarget: Decodable { let directory: String }
 
-    /// Each is a directory `…/STREAM/checkpoint-N`.
+    /// The time to wait for a job's streams to stop.
 
     private static let stopMilliseconds: Int64 = 60_000
 
-    /// Stops the streams of a job behind a last checkpoint, and submits them again to go on from there.
+    /// Stops a job's streams after a final checkpoint and resubmits them to resume from it.
     ///
-    /// Whoever tries again, after this node was lost in between, gets what is missing.
+    /// If this node fails between the two steps, a retry performs the remaining step.
     func rescale(
         _ request: Request,
         _ context: ControlContext,
@@ -48,7 +48,7 @@ extension JobRoutes {
         var program = job.program
         program.key = IdempotencyKey(bytes: Array("rescale \(id) to \(scale.parallelism)".utf8))
         program.payload = nil
-        // One that was stopped before its first checkpoint begins anew.
+        // A job that was stopped before its first checkpoint restarts from the beginning.
         let isBare = job.checkpoints.isEmpty && job.state != .finished && job.program.predecessor == 0
         program.predecessor = isBare ? 0 : try await self.predecessor(JobName.text(of: id), of: program.key)
         if !isBare { program.savepoint = "" }
@@ -57,7 +57,8 @@ extension JobRoutes {
         return Self.response(try Self.text(successor), status: .accepted, of: successor)
     }
 
-    /// Copies the newest checkpoint of each stream, whoever has it, and answers when the copies are there.
+    /// Copies the newest checkpoint of each stream from the nodes that store it, and responds when the copies are
+    /// complete.
     func savepoint(_ request: Request, _ context: ControlContext) async throws -> Response {
         let body = try await request.wholeBody(upTo: 2 * JobSubmission.nameBytesLimit)
         guard let target = try? JSONDecoder().decode(SavepointTarget.self, from: Data(body)) else {

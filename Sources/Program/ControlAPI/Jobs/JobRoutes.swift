@@ -15,23 +15,24 @@ import Platform
 import ProgramRuntime
 import Telemetry
 
-/// Jobs of the cluster.
+/// The routes for the cluster's jobs.
 ///
-/// | request | |
+/// | Request | Effect |
 /// | --- | --- |
 /// | `POST /v1/jobs` with `{"source": "(define-mapreduce …)", "name": "count.fl", "args": {"in": "…"}}` | submits a program: 202 |
-/// | `POST /v1/eval` with the same | evaluates a program: answers when it has ended, with the values of its forms |
-/// | `GET /v1/jobs`, `GET /v1/jobs/ID` | what became of it; `?wait=25s` answers when it has ended, or after that time |
-/// | `DELETE /v1/jobs/ID` | cancels it |
-/// | `POST /v1/jobs/ID/rescale` with `{"parallelism": 4}` | stops its streams and goes on as another job with so many threads: 202 |
-/// | `POST /v1/jobs/ID/savepoint` with `{"directory": "/backups"}` | copies what its streams remember into a directory of this node |
-/// | `GET /v1/jobs/ID/logs` | what its worker processes said last, by node |
-/// | `GET /v1/jobs/ID/trace` | where its time went, as far as nodes remember |
-/// | `GET /v1/traces/ID` | the same for any trace |
-/// | `GET /v1/jobs/ID/results?cursor=…` | some lines of its output, and the cursor for the next |
+/// | `POST /v1/eval` with the same body | evaluates a program and returns the values of its forms when it has ended |
+/// | `GET /v1/jobs`, `GET /v1/jobs/ID` | returns the status; `?wait=25s` waits up to that long for the job to end |
+/// | `DELETE /v1/jobs/ID` | cancels the job |
+/// | `POST /v1/jobs/ID/rescale` with `{"parallelism": 4}` | stops its streams and resumes them as a new job with that parallelism: 202 |
+/// | `POST /v1/jobs/ID/savepoint` with `{"directory": "/backups"}` | copies the state of its streams to a directory on this node |
+/// | `GET /v1/jobs/ID/logs` | returns the recent output of its worker processes, by node |
+/// | `GET /v1/jobs/ID/trace` | returns the spans of its trace that the nodes still have |
+/// | `GET /v1/traces/ID` | returns the spans of any trace |
+/// | `GET /v1/jobs/ID/results?cursor=…` | returns a page of its output and the cursor for the next page |
 ///
-/// A submission that comes again with the same `Idempotency-Key` is the same job. What a job does is in the trace that the client
-/// names in `traceparent`, or in a new one.
+/// A repeated submission with the same `Idempotency-Key` returns the same job. A job's spans belong to the trace that
+/// the
+/// client specifies in `traceparent`, or else to a new trace.
 struct JobRoutes {
     let node: ClusterNode
     let jobs: JobsClient
@@ -45,14 +46,14 @@ struct JobRoutes {
         self.recorder = recorder
     }
 
-    /// A program that may be taken, with what is known of it.
+    /// A submitted program that has passed the checks, with their results.
     private struct Candidate {
         var program: JobSubmission
         let review: ProgramReview
         var deployment = JobDeployment()
     }
 
-    /// A program, its options and arguments, with what JSON adds to them.
+    /// The maximum size of a submission: the program, its options and its arguments, including JSON overhead.
     private static let bodyBytesLimit = 4 * JobSubmission.sourceBytesLimit
     private static let waitSecondsLimit: Int64 = 60
 
@@ -134,7 +135,9 @@ struct JobRoutes {
         return Self.response(try Self.text(job, remarks: remarks), status: .accepted, of: job)
     }
 
-    /// Submits a program for its values, and waits for them; 202 where it takes longer.
+    /// Submits a program for evaluation and waits for its values.
+    ///
+    /// Responds with 202 if that takes too long.
     private func evaluate(_ request: Request, _ context: ControlContext, _ span: OpenSpan) async throws -> Response {
         var candidate = try await self.candidate(in: request, context) { try await self.reviews.check($0) }
         candidate.program.showsValues = true
@@ -146,7 +149,7 @@ struct JobRoutes {
         return Self.response(try Self.text(job), status: job.state.isTerminal ? .ok : .accepted, of: job)
     }
 
-    /// The program that a request has, checked.
+    /// Parses and checks the program in a request.
     private func candidate(
         in request: Request,
         _ context: ControlContext,
@@ -203,7 +206,7 @@ struct JobRoutes {
         return Candidate(program: program, review: found)
     }
 
-    /// Lets a program go on from a job: with the checkpoint of its streams, or with its actors.
+    /// Makes a program resume from a job, either from the checkpoints of its streams or by taking over its actors.
     private func follow(_ name: String, with program: inout JobSubmission, _ context: ControlContext) async throws {
         guard let number = JobName.number(of: name) else {
             throw Problem(.badRequest, "can't go on from '\(name)': name a job, like job-12, or an absolute path")
@@ -212,7 +215,7 @@ struct JobRoutes {
         try context.checkAccess(to: job.program.programName)
         program.takeParameters(of: job.program)
         let review = try await self.reviews.check(job.program)
-        // Actors are known by it, whatever the new file is called.
+        // Actors are identified by the program's name, so keep it even if the new file has another name.
         if review.keepsData { program.name = job.program.name }
         if review.keepsData, !review.definesStream {
             program.replacesRunning = true
@@ -223,9 +226,9 @@ struct JobRoutes {
         }
     }
 
-    /// What a request sets for its program.
+    /// Returns the parameters that a request passes to its program.
     ///
-    /// - Throws: A name is one that Weir itself uses.
+    /// - Throws: An error if a name is reserved by Weir.
     private static func parameters(_ args: [String: String], in request: Request) throws -> [String: String] {
         var args = args
         let header = HTTPField.Name(TraceContextKey.header).flatMap { request.headers[$0] }
@@ -239,7 +242,7 @@ struct JobRoutes {
         return args
     }
 
-    /// Tells submissions apart by what they say, and not by how a library has written it.
+    /// Returns a digest of a submission's content that does not depend on how the client formatted the JSON.
     private static func digest(of submission: SubmissionDocument) throws -> String {
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
@@ -247,9 +250,11 @@ struct JobRoutes {
         return Data(digest.bytes).base64EncodedString()
     }
 
-    /// `places`: The nodes that see what it reads; nil: all do.
+    /// Submits a checked program.
     ///
-    /// - Returns: The job; the one that is there already where the request has come before.
+    /// `places` are the nodes that can see its input, or nil if all can.
+    ///
+    /// - Returns: The job, which is the existing one if the request is a retry.
     private func submit(
         _ candidate: Candidate,
         _ span: OpenSpan,
@@ -269,9 +274,11 @@ struct JobRoutes {
         return job
     }
 
-    /// `places`: The nodes that see what it reads; nil: all do.
+    /// Submits a program.
     ///
-    /// - Returns: The id of the job.
+    /// `places` are the nodes that can see its input, or nil if all can.
+    ///
+    /// - Returns: The ID of the job.
     func submit(
         _ program: JobSubmission,
         _ span: OpenSpan,
@@ -288,7 +295,9 @@ struct JobRoutes {
         return id
     }
 
-    /// - Throws: This node, and so perhaps others, can't see it.
+    /// Validates the path of a savepoint.
+    ///
+    /// Throws if this node cannot see it, since other nodes may then not see it either.
     private static func savepoint(at path: String) throws -> String {
         try Problem.checkIsPath(path)
         guard FileManager.default.fileExists(atPath: path) else {
@@ -300,7 +309,9 @@ struct JobRoutes {
         return path
     }
 
-    /// A job whose streams have stopped and left a checkpoint; `key` is that of the request that goes on from it.
+    /// Returns the ID of a job to resume from, whose streams must have stopped and left a checkpoint.
+    ///
+    /// `key` is the idempotency key of the resuming request.
     func predecessor(_ text: String, of key: IdempotencyKey?) async throws -> UInt64 {
         let job = try await self.job(try Self.id(text), waiting: 0)
         guard job.state.isTerminal else {
@@ -313,7 +324,7 @@ struct JobRoutes {
             throw Problem(.conflict, "can't go on from \(text): it left no checkpoint")
         }
         let successor = try await self.jobs.all().first { $0.program.predecessor == job.id && !$0.state.isTerminal }
-        // What came of the same request isn't in its way.
+        // A successor that an earlier attempt of the same request created is not a conflict.
         if let successor, key == nil || successor.program.key != key {
             throw Problem(
                 .conflict,
@@ -323,7 +334,7 @@ struct JobRoutes {
         return job.id
     }
 
-    /// The job; where there is time to wait, when it has ended or time is up.
+    /// Returns a job, after waiting up to `milliseconds` for it to end.
     func job(_ id: UInt64, waiting milliseconds: Int64 = 0) async throws -> JobCatalog.Job {
         guard let job = try await self.jobs.job(id, waiting: milliseconds) else { throw Self.absence(of: id) }
         return job
@@ -346,7 +357,7 @@ struct JobRoutes {
         return id
     }
 
-    /// `wait=25s` in milliseconds; 0 where it is missing.
+    /// Returns the parameter `wait=25s` in milliseconds, or 0 if it is missing.
     private static func wait(_ request: Request) throws -> Int64 {
         guard let text = request.uri.queryParameters.get("wait") else { return 0 }
         guard let seconds = Int64(text.hasSuffix("s") ? text.dropLast() : text[...]), seconds >= 0 else {
@@ -370,7 +381,9 @@ struct JobRoutes {
         return job.detail.isEmpty ? text : text.dropLast() + ",\"result\":\(job.detail)}"
     }
 
-    /// `job` is one that the request has begun.
+    /// Creates a JSON response.
+    ///
+    /// `job` is the job that the request created, if any, and sets the `Location` header.
     static func response(
         _ text: String,
         status: HTTPResponse.Status = .ok,

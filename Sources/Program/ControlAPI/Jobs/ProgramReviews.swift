@@ -7,24 +7,28 @@ import Platform
 import ProgramRuntime
 import Synchronization
 
-/// Looks at programs before they are taken, on a few threads of its own.
+/// A checker that examines programs on a dedicated thread pool before they are accepted.
 ///
-/// What somebody's program makes a node compute holds up nobody else's request.
+/// An expensive program therefore does not delay other clients' requests.
 final class ProgramReviews: Sendable {
     private let runtime: RuntimeConfiguration
     private let openCount = Mutex(0)
 
-    /// Those of all nodes of this process; they live as long as it does.
+    /// The thread pool, which is shared by all nodes in this process and never shut down.
     private static let threads = {
         let threads = NIOThreadPool(numberOfThreads: 4)
         threads.start()
         return threads
     }()
 
-    /// Programs that are looked at or wait for that; more are refused.
+    /// The maximum number of running and queued checks.
+    ///
+    /// Further requests are rejected.
     private static let openLimit = 64
 
-    /// For all top-level forms of a program together: what they haven't defined by then is found out when it runs.
+    /// The time limit for evaluating all top-level forms of a program.
+    ///
+    /// Definitions after that point are discovered when it runs.
     private static let evaluationLimit = Duration.seconds(5)
 
     init(_ runtime: RuntimeConfiguration) { self.runtime = runtime }
@@ -35,7 +39,9 @@ final class ProgramReviews: Sendable {
         return try await self.onThread { runtime.review(program) { false } }
     }
 
-    /// Checks a program, and evaluates what it defines, as long as its client is there.
+    /// Checks a program and evaluates its definitions.
+    ///
+    /// Evaluation stops if the client disconnects.
     func evaluate(_ program: JobSubmission, for client: ClientPresence) async throws -> ProgramReview {
         let runtime = self.runtime
         return try await self.onThread {
@@ -45,7 +51,7 @@ final class ProgramReviews: Sendable {
         }
     }
 
-    /// Returns why a program cannot continue from the checkpoints of a job, if that is known without running it.
+    /// Returns the reason why a program cannot resume from a job's checkpoints, if that is known without running it.
     func objection(toReplacing job: JobCatalog.Job, with program: JobSubmission) async throws -> String? {
         let runtime = self.runtime
         return try await self.onThread {
@@ -55,7 +61,7 @@ final class ProgramReviews: Sendable {
         }
     }
 
-    /// Does something with a program that may take long.
+    /// Runs potentially slow work on the thread pool.
     func onThread<Result: Sendable>(_ work: @escaping @Sendable () throws -> Result) async throws -> Result {
         let hasRoom = self.openCount.withLock { count in
             guard count < Self.openLimit else { return false }

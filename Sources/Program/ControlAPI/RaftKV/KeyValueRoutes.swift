@@ -8,26 +8,28 @@ import Hummingbird
 import NIOCore
 import RaftKV
 
-/// Strongly consistent maps, one a Raft group: what was answered is on a majority of disks, and a read sees every write that was
-/// answered before it began.
+/// The routes for strongly consistent maps, each of which is a Raft group.
 ///
-/// | request | |
+/// An acknowledged write is stored on a majority of disks, and a read sees every write that was acknowledged before the
+/// read started.
+///
+/// | Request | Effect |
 /// | --- | --- |
-/// | `PUT /v1/raft/GROUP/KEY` | sets the value to the body; makes the group where there is none |
-/// | `GET` | the value; its version is the `ETag` |
+/// | `PUT /v1/raft/GROUP/KEY` | sets the value to the body, and creates the group if necessary |
+/// | `GET` | returns the value, with its version as `ETag` |
 /// | `DELETE` | removes the key |
-/// | `POST` with `{"expected": "a", "value": "b"}` | sets it if it is what was expected; null stands for no value |
-/// | `GET …?consistency=stale` | the value that the asked node has, which may be older |
-/// | `GET /v1/raft/GROUP`, `…?after=KEY` | a part of the keys with their values, in no particular order |
-/// | `PUT /v1/raft/GROUP` with `{"electionTimeout": 150, "heartbeatInterval": 50}` | makes the group; times in milliseconds |
+/// | `POST` with `{"expected": "a", "value": "b"}` | compares and sets the value; null means no value |
+/// | `GET …?consistency=stale` | returns the receiving node's local value, which may be stale |
+/// | `GET /v1/raft/GROUP`, `…?after=KEY` | returns a page of keys and values, in no particular order |
+/// | `PUT /v1/raft/GROUP` with `{"electionTimeout": 150, "heartbeatInterval": 50}` | creates the group; times are in milliseconds |
 ///
-/// `If-Match` and `If-None-Match` are heeded by all requests for a key. An `Idempotency-Key` makes it safe to try again: the same
-/// request takes effect once.
+/// All requests for a key support `If-Match` and `If-None-Match`. An `Idempotency-Key` makes retries safe, because the
+/// same request then takes effect only once.
 struct KeyValueRoutes {
     let node: ClusterNode
     let maps: KnownMaps
 
-    /// What the paths of all their requests begin with.
+    /// The path prefix of all requests for these maps.
     static let path = "/v1/raft/"
 
     private struct Exchange: Codable {
@@ -65,9 +67,9 @@ struct KeyValueRoutes {
         }
     }
 
-    /// Nil where there is no such key.
+    /// Returns a key's item, or nil if the key does not exist.
     ///
-    /// `isStale`: What this node has is good enough.
+    /// If `isStale` is true, this node's local value is acceptable.
     private func item(at place: Place, isStale: Bool = false) async throws -> KeyValueStore.Item? {
         let query = KeyValueQuery.value(of: place.key).encoded
         let known = isStale ? await self.node.knownAnswer(to: query, in: place.group) : nil
@@ -170,11 +172,11 @@ struct KeyValueRoutes {
         let expected = exchange.expected.map { Array($0.utf8) }
         var condition = expected.map { KeyValueCommand.Condition.hasValue($0) } ?? .isAbsent
         if preconditions.condition != KeyValueCommand.Condition.none {
-            // A version has one value: whoever has found both has to ask for the version alone.
+            // A version determines its value, so once both match, the command needs to check only the version.
             let item = try await self.itemIfAny(at: place)
             condition = item?.value == expected ? preconditions.condition(for: item) : .neverHolds
         }
-        // However it was written: a client's library may order members differently the second time.
+        // Encode the body canonically, because a client's library may order the members differently in a retry.
         let encoder = JSONEncoder()
         encoder.outputFormatting = .sortedKeys
         return try await self.change(
@@ -201,7 +203,7 @@ struct KeyValueRoutes {
         if value != nil, condition == .none || condition == .isAbsent {
             try await self.node.makeGroup(place.group, of: .raftKV)
         } else if try await !self.node.hasGroup(place.group) {
-            // What changes only what is there begins no group.
+            // A request that can only change an existing key does not create the group.
             throw ClusterError.noSuchGroup(place.group)
         }
         await self.maps.note(place.group, of: self.node)
@@ -224,7 +226,9 @@ struct KeyValueRoutes {
         let key: [UInt8]
     }
 
-    /// The group of a request; those that the cluster itself has are nobody's business.
+    /// Returns the group name of a request.
+    ///
+    /// The cluster's internal groups are not accessible.
     private static func group(_ context: ControlContext) throws -> String {
         let group = try context.parameters.require("group")
         guard ClusterNode.isGroupName(group) else {
@@ -240,7 +244,7 @@ struct KeyValueRoutes {
         try Self.place(at: request.uri.path, in: try Self.group(context))
     }
 
-    /// The key is everything behind the group, with its slashes.
+    /// Parses the key, which is the rest of the path after the group, including slashes.
     static func place(at path: String, in group: String) throws(Problem) -> Place {
         let parts = path.utf8.split(
             separator: UInt8(ascii: "/"),

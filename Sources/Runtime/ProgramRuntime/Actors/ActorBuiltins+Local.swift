@@ -3,9 +3,9 @@ internal import ActorsCore
 internal import Engine
 internal import FluentSyntax
 
-/// The actors that the process of a program has in memory, as its top level writes to them.
+/// The interface through which a program's top level sends messages to the transient actors in its own process.
 ///
-/// Isolation: the thread of the program.
+/// Isolation: the program's thread.
 final class LocalActors {
     fileprivate var letters: LetterWriter
     fileprivate let system: TransientSystem
@@ -15,13 +15,17 @@ final class LocalActors {
         self.system = system
     }
 
-    /// What one of them has answered by now.
+    /// Removes and returns the reply to a request, if it has already arrived.
     func takeAnswer(to question: ActorQuestion) -> ActorAnswer? { self.system.takeAnswer(to: question) }
 }
 
-/// The short way for what programs do millions of times: no journal, transaction or trace has a part in it.
+/// The fast path for calls that programs make millions of times.
+///
+/// It involves no journal, transaction or trace.
 extension ActorBuiltins {
-    /// - Returns: Nil, and nothing is done, where the call has to go the long way.
+    /// Performs a call on the fast path.
+    ///
+    /// Returns nil without any effect if the call needs the general path.
     mutating func performLocally(
         _ builtin: Builtin,
         _ arguments: UnsafeBufferPointer<Value>,

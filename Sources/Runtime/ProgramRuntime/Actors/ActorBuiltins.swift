@@ -9,13 +9,13 @@ internal import JobExecution
 internal import Platform
 internal import Telemetry
 
-/// Handles the builtins that define actors, spawn them and send them messages.
+/// The handler for the builtins that define actors, spawn them and send them messages.
 struct ActorBuiltins {
     /// A `define-distributed-actor` or `define-invariant` that was evaluated.
     struct DefinedActor {
         let name: String
 
-        /// The number under which the machine keeps its options, or its condition.
+        /// The index under which the virtual machine stores the actor's options or the invariant's condition.
         let options: Int
         let range: SourceRange
     }
@@ -23,12 +23,12 @@ struct ActorBuiltins {
     let context: ProgramContext
     let journal: CallJournal
 
-    /// In the order of their definitions.
+    /// The actors, in order of definition.
     private(set) var definedActors: [DefinedActor] = []
     private(set) var definedInvariants: [DefinedActor] = []
     var questions = AskedQuestions()
 
-    /// The last one knows all types.
+    /// The interfaces to local actors, of which the last one knows all types.
     ///
     /// The others are kept because values of the program point to their strings.
     var localActors: [LocalActors] = []
@@ -86,14 +86,16 @@ struct ActorBuiltins {
         return .nil
     }
 
-    /// Notes an actor, a supervisor or an invariant.
+    /// Records the definition of an actor, a supervisor or an invariant.
     private mutating func define(_ builtin: Builtin, _ arguments: [Value], at range: SourceRange) -> Value {
         let defined = DefinedActor(name: arguments[0].text.string, options: Int(arguments[2].integer), range: range)
         if builtin == .invariant { self.definedInvariants.append(defined) } else { self.definedActors.append(defined) }
         return arguments[0]
     }
 
-    /// Notes a service, a health check or a consumer, which start together with the actors.
+    /// Records the definition of a service, a health check or a consumer.
+    ///
+    /// These start together with the actors.
     mutating func defineTasks(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -135,7 +137,7 @@ struct ActorBuiltins {
         return actor
     }
 
-    /// Those that run actors; nil without a cluster.
+    /// Returns the nodes that run actors, or nil without a cluster.
     private func actorNodes(at range: SourceRange) throws(EvaluationError) -> ActorNodes? {
         guard self.context.membership.access != nil else { return nil }
         let status = try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }
@@ -155,7 +157,7 @@ struct ActorBuiltins {
         throw EvaluationError(.invalidArgument(operation: Builtin.spawnActor.name, reason: reason), at: range)
     }
 
-    /// What each node is called; nil without a cluster.
+    /// Returns the names of each node, or nil without a cluster.
     private func nodeNames(at range: SourceRange) throws(EvaluationError) -> [[String]]? {
         guard self.context.membership.access != nil else { return nil }
         return try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }.nodes.map(
@@ -183,7 +185,9 @@ struct ActorBuiltins {
 
     // MARK: Messages
 
-    /// So many messages carry the trace of the program: the first ones.
+    /// The number of messages that carry the program's trace.
+    ///
+    /// Later messages are not traced.
     private static var tracedLimit: Int { 16 }
 
     var tracesMessages: Bool { self.tracedCount < Self.tracedLimit && self.context.options.trace != nil }
@@ -208,7 +212,9 @@ struct ActorBuiltins {
         try self.post(operations, answering: question?.1 ?? .nil, at: range)
     }
 
-    /// - Returns: False where the letter has to go through the log.
+    /// Delivers a message directly to a local transient actor.
+    ///
+    /// Returns false if it must go through the log.
     private func hand(
         _ letter: Letter,
         to address: ActorAddress,
@@ -222,7 +228,9 @@ struct ActorBuiltins {
         return client.hand(letter, to: address, asking: question) { context.wasCancelled }
     }
 
-    /// `operations`: Nil where the actor has no place among the data.
+    /// Writes operations for an actor to the log.
+    ///
+    /// `operations` is nil if the actor's address is too long for a key in the store.
     private mutating func post(
         _ operations: [DataTransaction.Operation]?,
         answering value: Value,
@@ -263,7 +271,7 @@ struct ActorBuiltins {
         return value
     }
 
-    /// Waits for the answer to a question.
+    /// Waits for the reply to a request.
     mutating func answer(
         to question: ActorQuestion,
         at range: SourceRange,
@@ -286,7 +294,7 @@ struct ActorBuiltins {
             self.questions.close(question, with: known)
             return known
         }
-        // Mostly it is there before anybody waits.
+        // The reply has usually arrived before the program waits for it.
         if let answer = self.localActors.last?.takeAnswer(to: question) {
             self.questions.close(question, with: CallNote.Outcome(answer))
             return CallNote.Outcome(answer)
@@ -296,7 +304,7 @@ struct ActorBuiltins {
             let (answer, hasRow) = try client.answer(to: question, by: calls) { context.noteLongWait() }
             let outcome = CallNote.Outcome(answer)
             guard hasRow else { return outcome }
-            // The next run finds the answer in its row, or in the note.
+            // After a restart, the program finds the reply either in its row or in the journal.
             let notes = call.map { [CallNote($0, outcome).encoded] } ?? []
             try client.writer.post([.remove(question.answerKey)], noting: notes, isUrgent: false, by: calls)
             return outcome
@@ -327,7 +335,9 @@ struct ActorBuiltins {
 }
 
 extension ProgramContext {
-    /// A process that is alone knows when no answer can come; on a cluster others may yet cause one.
+    /// Warns about a long wait on a cluster.
+    ///
+    /// A standalone process detects when no reply can arrive, but on a cluster another client may still cause one.
     fileprivate func noteLongWait() {
         guard !self.hasOwnData, !self.isSimulated else { return }
         self.observer.log(
@@ -349,7 +359,7 @@ extension CallNote.Outcome {
 }
 
 extension NodeStatus.Node {
-    /// What programs call it.
+    /// The names by which programs can refer to the node.
     fileprivate var names: [String] {
         ["\(self.id)", self.address] + DataPlaces.sharedNames(address: self.address, labels: self.labels ?? [])
     }

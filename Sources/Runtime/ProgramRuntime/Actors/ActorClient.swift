@@ -8,32 +8,38 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// Somebody who writes to actors and isn't one: the top level of a program.
+/// A sender of messages that is not an actor itself: the top level of a program.
 ///
-/// Isolation: the thread of the program, and whoever shows the log.
+/// Isolation: the program's thread, and the thread that notifies observers of the log.
 final class ActorClient: DataFollower {
     private struct State {
-        /// Where the answer comes that the program waits for.
+        /// The key of the row in which the awaited reply will be stored.
         var awaited: DataKey?
         var answer: DataStore.Row?
 
-        /// Whether this process sees the data change; otherwise it asks again and again.
+        /// Whether this process is notified of changes to the store.
+        ///
+        /// Otherwise it polls.
         var hasCopy = false
 
-        /// The actors that aren't durable, where this process runs them: the log has no part in what it says to them.
+        /// The transient actors, if this process runs them.
+        ///
+        /// Messages to them bypass the log.
         var local: (system: TransientSystem, types: [ActorType])?
     }
 
     let writer: JournalWriter
     private let program: String
 
-    /// Whether nobody but the program and its actors writes to the log.
+    /// Whether only the program and its actors write to the log.
     private let isAlone: Bool
     private let services: ProgramServing
     private let state = Mutex(State())
     private let progress = Wakeup()
 
-    /// The pauses between looks double up to this.
+    /// The maximum polling interval.
+    ///
+    /// The interval doubles until it reaches this value.
     private static let lookMilliseconds: Int64 = 64
     static let lateSeconds = 20
 
@@ -53,7 +59,7 @@ final class ActorClient: DataFollower {
 
     private var transients: TransientSystem? { self.state.withLock { $0.local?.system } }
 
-    /// Hands a letter to an actor that this process has in memory; waits while too many do.
+    /// Delivers a message to a transient actor in this process, and waits first if too many messages are queued.
     ///
     /// - Returns: False for any other actor.
     func hand(
@@ -72,7 +78,7 @@ final class ActorClient: DataFollower {
 
     // MARK: Actors
 
-    /// Lets actors go where there is room for which one of these names of a node was chosen.
+    /// Unpins the actors that were placed on a node under one of these names, so that they can move to other nodes.
     func leave(_ names: [String], by calls: DataCalls) throws(EvaluationError.Code) {
         try self.writer.flush(by: calls)
         for (key, row) in try calls.rows(in: ActorAddress.placeSpace(of: self.program))
@@ -81,7 +87,7 @@ final class ActorClient: DataFollower {
         }
     }
 
-    /// The actors of a type that have a state or messages.
+    /// Returns the actors of a type that have a state or messages.
     func actors(
         ofType type: String,
         of program: String,
@@ -90,7 +96,7 @@ final class ActorClient: DataFollower {
     ) throws(EvaluationError.Code) -> [ActorAddress] {
         try self.writer.flush(by: calls)
         let (space, prefix) = (ActorAddress.space(of: program), Array(type.utf8) + [0])
-        // Mailboxes first: one that is emptied meanwhile leaves a state.
+        // Read the mailboxes first: an actor whose mailbox is emptied in the meantime then has a state.
         let waiting = try calls.queues(in: space).filter { $0.key.starts(with: prefix) }
         let begun =
             isDurable
@@ -117,11 +123,12 @@ final class ActorClient: DataFollower {
         }
     }
 
-    /// Whether no actor has anything to do, now or later.
+    /// Returns whether no actor has any work, either now or scheduled.
     func isIdle(by calls: DataCalls) throws(EvaluationError.Code) -> Bool {
         try self.writer.flush(by: calls)
         let (space, version) = (ActorAddress.space(of: self.program), self.writer.version)
-        // Letters pass between the log and memory: that has rested all the time in which the log was found empty.
+        // Messages move between the log and memory, so the transient actors must have been idle throughout the check of
+        // the log.
         let transients = self.transients
         let rest = transients?.rest
         guard transients == nil || rest != nil, self.services.isIdle else { return false }
@@ -137,13 +144,13 @@ final class ActorClient: DataFollower {
         }
     }
 
-    // MARK: Questions
+    // MARK: Requests
 
-    /// Waits for an answer.
+    /// Waits for a reply.
     ///
-    /// `whenLate` is called once when that takes long.
+    /// `whenLate` is called once if the wait is long.
     ///
-    /// - Returns: It, and whether the log may have a row for it.
+    /// - Returns: The reply, and whether the log may have a row for it.
     func answer(
         to question: ActorQuestion,
         by calls: DataCalls,

@@ -1,32 +1,36 @@
-/// Who runs the actors of a program.
+/// The location where a program's actors run.
 package enum ActorHome: Sendable {
-    /// Its own process, with which they end; where it acts on a cluster, a job that it submits for them.
+    /// The program's own process, so that they end with it.
+    ///
+    /// If the program uses a cluster, it submits a job for them instead.
     case process
-    /// The nodes of a cluster, for one of its jobs.
+    /// The nodes of a cluster, on behalf of one of its jobs.
     case cluster(ClusterActors)
-    /// Simulated hosts, as a schedule has them.
+    /// Simulated hosts that follow a schedule.
     case simulated(SimulatedDataLog)
-    /// Nobody can where the program runs, for a reason.
+    /// Actors cannot run here, for the given reason.
     case nowhere(String)
 }
 
-/// What the actors of a cluster's job need to know.
+/// The information about a cluster job that its actors need.
 package struct ClusterActors: Sendable {
     package let job: UInt64
 
-    /// Of this run: greater than that of all before it.
+    /// The epoch of this run, which is greater than that of all earlier runs.
     package let epoch: UInt64
 
-    /// Whether a job of the cluster hasn't ended: then its actors run.
+    /// A function that returns whether a cluster job is still active, and thus whether its actors run.
     package let isOpen: @Sendable (_ job: UInt64) -> Bool
 
-    /// Ends another job, whose actors this one goes on with; nil where it may not.
+    /// A function that ends another job whose actors this job takes over, or nil if that is not allowed.
     package let replace: (@Sendable (_ job: UInt64) -> Void)?
 
     /// Whether the job is replacing another one, which resumes if this one ends now.
     package var isOnTrial: @Sendable () -> Bool = { false }
 
-    /// Whether the job is to end when its actors have nothing more to do; otherwise it goes on until somebody cancels it.
+    /// Whether the job ends when its actors are idle.
+    ///
+    /// Otherwise it runs until it is cancelled.
     package let endsWhenIdle: Bool
 
     package init(

@@ -10,18 +10,22 @@ internal import JobsCore
 internal import Platform
 internal import ServingService
 
-/// Has the nodes of a cluster run the actors of a program: they follow a row that names a job, for as long as that is open.
+/// The registration of a program's actors with a cluster.
+///
+/// It is a row that names a job, and the nodes run the actors for as long as that job is active.
 struct ActorPublication {
     private let name: String
     private let key: DataKey
     private let calls: DataCalls
 
-    /// What a submission calls its job where it only keeps actors running; no program can define that name.
+    /// The job name of a submission that only keeps actors running.
+    ///
+    /// No program can define this name.
     static let jobName = "(actors)"
 
     private static let lookMilliseconds: Int64 = 20
 
-    /// `name`: The program's.
+    /// Creates the registration for the program with the given name.
     init(_ name: String, by calls: DataCalls) throws(EvaluationError.Code) {
         guard let key = ActorProgram.key(of: name) else {
             throw .host(message: "the program's name is too long: \(name.prefix(100))…")
@@ -29,7 +33,7 @@ struct ActorPublication {
         (self.name, self.key, self.calls) = (name, key, calls)
     }
 
-    /// The programs that export a type, and whether its actors are durable there.
+    /// Returns the programs that export an actor type, and whether the type is durable in each.
     static func exporters(of type: String, by calls: DataCalls) throws(EvaluationError.Code) -> [String: Bool] {
         var found: [String: Bool] = [:]
         for (key, row) in try calls.rows(in: ActorProgram.space) {
@@ -39,7 +43,9 @@ struct ActorPublication {
         return found
     }
 
-    /// For a job; where it is run again, the nodes have its actors already.
+    /// Publishes the actors for a job.
+    ///
+    /// If the job has restarted, the nodes already have them.
     func publish(
         _ program: ActorProgram,
         for cluster: ClusterActors,
@@ -70,7 +76,7 @@ struct ActorPublication {
         }
     }
 
-    /// Refuses a service whose name another running program has.
+    /// Rejects a service whose name is used by another running program.
     private func checkServiceNames(of program: ActorProgram, _ cluster: ClusterActors) throws(EvaluationError.Code) {
         guard !program.services.isEmpty else { return }
         for (key, row) in try self.calls.rows(in: ActorProgram.space) where key != self.key {
@@ -86,7 +92,7 @@ struct ActorPublication {
         }
     }
 
-    /// Ends the job that has the actors, if this one may and can go on with their states.
+    /// Ends the job that runs the actors, if this job is allowed to replace it and can use their states.
     private func succeed(
         _ old: ActorProgram,
         with new: ActorProgram,
@@ -94,7 +100,7 @@ struct ActorPublication {
         _ serving: ServingNodeService?
     ) throws(EvaluationError.Code) {
         let isOpen = cluster.isOpen(old.job)
-        // A run that is about to be cancelled doesn't end the job that has replaced it.
+        // A run that is about to be cancelled must not end the job that has replaced it.
         guard !isOpen || (cluster.replace != nil && old.job < new.job) else {
             throw .host(
                 message: "\(JobName.text(of: old.job)) runs actors of a program called \(self.name): start this one "
@@ -113,11 +119,11 @@ struct ActorPublication {
         if isOpen, old.outlines.contains(where: { $0.name == CompiledTasks.typeName }) {
             serving?.drain(self.name, job: old.job)
         }
-        // First: whoever runs this program again finds that it has ended.
+        // End the old job before publishing, so that a restart of this program finds that it has ended.
         if isOpen { cluster.replace?(old.job) }
     }
 
-    /// The highest version among the states of a type; nil where there are none.
+    /// Returns the highest version among the states of a type, or nil if there are none.
     private func newestState(of type: String) throws(EvaluationError.Code) -> Int64? {
         let (space, prefix) = (ActorAddress.space(of: self.name), Array(type.utf8) + [0])
         var (newest, last): (Int64?, DataKey?)
@@ -132,11 +138,12 @@ struct ActorPublication {
         }
     }
 
-    /// For a program that isn't a job: submits one that only keeps the actors running, unless one runs the same text.
+    /// Submits a job that only keeps the actors running, unless a job already runs the same source.
     ///
-    /// `replaces`: Whether one that runs is ended, whatever its text.
+    /// This is for a program that is not a job itself. If `replaces` is true, a running job is ended whatever its
+    /// source.
     ///
-    /// - Returns: The job, as people name it.
+    /// - Returns: The human-readable job ID.
     func submit(
         _ program: ActorProgram,
         to access: any ClusterAccess,
@@ -145,7 +152,7 @@ struct ActorPublication {
     ) throws -> String {
         let before = try self.running(access)
         if let before, !replaces, before.includes(program) || program.includes(before) {
-            // The job goes on with more of its text, and keeps what actors have in memory.
+            // The job continues with the extended source, and transient actors keep their state.
             try self.publish(program, for: ClusterActors(job: before.job, epoch: 0, endsWhenIdle: false) { _ in true })
             return JobName.text(of: before.job)
         }
@@ -155,7 +162,7 @@ struct ActorPublication {
         let pause = Wakeup()
         while true {
             let status = try self.status(of: id, access)
-            // Another process with the same text may have been faster.
+            // Another process with the same source may have submitted it first.
             if let now = try self.running(access), now.includes(program), now.job != before?.job {
                 return JobName.text(of: now.job)
             }
@@ -166,7 +173,7 @@ struct ActorPublication {
 
     private func running(_ access: any ClusterAccess) throws -> ActorProgram? {
         guard let known = try self.calls.row(self.key).flatMap({ try? ActorProgram($0.value) }) else { return nil }
-        // A job that nobody knows has ended long ago.
+        // A job that the cluster no longer knows ended long ago.
         return (try? self.status(of: JobName.text(of: known.job), access))?.hasEnded == false ? known : nil
     }
 

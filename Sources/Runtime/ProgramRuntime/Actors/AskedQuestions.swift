@@ -2,20 +2,22 @@ internal import Engine
 internal import Environment
 internal import FluentSyntax
 
-/// The questions of a program's top level to actors.
+/// The requests that a program's top level has sent to actors.
 struct AskedQuestions {
-    /// Those whose answers weren't taken; most programs have one at a time, which isn't hashed.
+    /// The requests whose replies have not been taken.
+    ///
+    /// Most programs have only one at a time, so the newest is stored without hashing.
     private var newestOpen: ActorQuestion?
     private var olderOpen: Set<ActorQuestion> = []
 
-    /// The newest answers, for programs that wait for one twice.
+    /// The most recent replies, for programs that await the same reply twice.
     private var answers: [(question: ActorQuestion, outcome: CallNote.Outcome)] = []
     private var takenCount = 0
     private var last: ActorQuestion?
 
     private static let answersLimit = 64
 
-    /// A question that nobody has asked yet.
+    /// Returns a new, unique request ID.
     mutating func makeNext(_ entropy: any Entropy) -> ActorQuestion {
         let next = ActorQuestion(
             client: self.last?.client ?? Int64(entropy.next() >> 1),
@@ -41,7 +43,7 @@ struct AskedQuestions {
         self.takenCount += 1
     }
 
-    /// Of a question that isn't open.
+    /// Returns the reply to a request that has already been awaited.
     func answer(to question: ActorQuestion) -> CallNote.Outcome {
         self.answers.first { $0.question == question }?.outcome
             ?? .failure(

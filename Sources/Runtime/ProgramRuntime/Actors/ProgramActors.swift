@@ -21,32 +21,34 @@ final class ProgramActors: Sendable {
     private struct Running {
         var client: ActorClient?
 
-        /// What runs them in this process; nil where a cluster does.
+        /// The system that runs the actors in this process, or nil if a cluster runs them.
         var system: ActorSystem?
         var types: [ActorType] = []
 
-        /// The job that it has found or submitted for them.
+        /// The job that the program has found or submitted for the actors.
         var job: String?
 
-        /// Whether they end with this run.
+        /// Whether the actors end with this run.
         var isHosting = false
 
-        /// How often ``system`` has been given more definitions.
+        /// The number of times that ``system`` has received new definitions.
         var revision: Int64 = 0
     }
 
-    /// The name that its actors have.
+    /// The program name by which its actors are identified.
     let program: String
     private let running = Mutex(Running())
 
-    /// `sourceName`: Of the program's text; where that lies doesn't matter.
+    /// Creates the actors of the program in the file `sourceName`.
+    ///
+    /// The file's directory is ignored.
     init(sourceName: String) {
         self.program = String(sourceName.split(separator: "/").last ?? "program")
     }
 
     var types: [ActorType] { self.running.withLock { $0.types } }
 
-    /// For whoever writes to actors, also to those of other programs.
+    /// Returns the client for sending messages to actors, including those of other programs.
     func client(in context: ProgramContext) throws(EvaluationError.Code) -> ActorClient {
         if let client = self.running.withLock({ $0.client }) { return client }
         let client = ActorClient(
@@ -59,15 +61,15 @@ final class ProgramActors: Sendable {
         return client
     }
 
-    /// Nil where this process runs none that aren't durable.
+    /// Returns the interface to the transient actors in this process, or nil if there are none.
     func makeLocalActors() -> LocalActors? {
         let (system, types) = self.running.withLock { ($0.system, $0.types) }
         return system?.transients.map { LocalActors($0, types, program: self.program) }
     }
 
-    /// Has actors run, all that the program has defined so far.
+    /// Starts or updates all actors that the program has defined so far.
     ///
-    /// `invariants`: Only simulations check them.
+    /// Only simulations check `invariants`.
     func use(_ definitions: [ActorDefinition], _ invariants: [ActorInvariant], in context: ProgramContext) throws {
         let actors = try CompiledActors(
             definitions,
@@ -123,7 +125,7 @@ final class ProgramActors: Sendable {
         )
     }
 
-    /// Has the nodes of the program's cluster run actors.
+    /// Makes the nodes of the program's cluster run the actors.
     func publish(_ program: ActorProgram, in context: ProgramContext) throws {
         let publication = try ActorPublication(self.program, by: context.calls(try self.client(in: context).writer))
         if case .cluster(let cluster) = context.options.actors {
@@ -134,7 +136,7 @@ final class ProgramActors: Sendable {
                 revision: program.revision,
                 in: context
             )
-            // Supervisors alone have nothing to do.
+            // A program that defines only supervisors has nothing to run.
             self.running.withLock { $0.isHosting = !program.outlines.isEmpty }
             context.observer.actorsRun(
                 program.outlines.map(\.name).filter { $0 != CompiledTasks.typeName } + program.services
@@ -161,7 +163,9 @@ final class ProgramActors: Sendable {
         return limits
     }
 
-    /// Steps of one message where a program runs a thousand times: what takes more is taken to be endless.
+    /// The step limit for one message in a simulation, which runs a program a thousand times.
+    ///
+    /// A message that exceeds it is assumed to loop forever.
     private static let simulatedSteps = 10_000_000
 
     private func startSystem(on log: any DataLog, in context: ProgramContext) throws -> ActorSystem {
@@ -181,7 +185,9 @@ final class ProgramActors: Sendable {
         return system
     }
 
-    /// Whether nobody but the top level will change the program's data any more; simulated actors come to their end first.
+    /// Returns whether only the top level can still change the program's data.
+    ///
+    /// Simulated actors are run to completion first.
     func leaveDataAlone(_ context: ProgramContext) -> Bool {
         if case .simulated(let log) = context.options.actors {
             log.finish()
@@ -192,7 +198,9 @@ final class ProgramActors: Sendable {
             ?? true
     }
 
-    /// Returns when the program's actors have done what they are there for, or it was cancelled; at once where it has failed.
+    /// Waits until the program's actors have finished their work or the program is cancelled.
+    ///
+    /// Returns immediately if the program has failed.
     func finish(_ context: ProgramContext, hasFailed: Bool) {
         let running = self.running.withLock { $0 }
         defer {
@@ -206,7 +214,7 @@ final class ProgramActors: Sendable {
         case .cluster(let cluster) where !cluster.endsWhenIdle:
             let pause = Wakeup()
             while !context.wasCancelled { pause.wait(milliseconds: Self.lookMilliseconds) }
-        default: try? client.waitUntilIdle(by: context.calls(client.writer))  // it can only be cancelled
+        default: try? client.waitUntilIdle(by: context.calls(client.writer))  // The only possible error is cancellation.
         }
     }
 
@@ -214,7 +222,7 @@ final class ProgramActors: Sendable {
 }
 
 extension RunObserver {
-    /// What an actor prints or logs.
+    /// Forwards a line that an actor prints or logs.
     fileprivate func tell(_ line: ActorStep.Line) {
         switch line.kind {
         case .printed: self.printLine(line.text)

@@ -8,38 +8,44 @@ package import RaftKV
 ///
 /// Calls block, so they must not be made from an event loop.
 package protocol GroupAccess: Sendable {
-    /// What the node knows that is asked.
+    /// Returns the cluster status as seen by the node that is contacted.
     func status() throws(ClusterError) -> NodeStatus
 
-    /// Makes a replicated map where there is none of this name.
+    /// Creates a replicated map unless one with this name exists.
     func makeGroup(_ name: String, times: GroupTimes?) throws(ClusterError)
 
-    /// `isStale`: Whether a value will do that is older than the newest one.
+    /// Returns the item for a key.
+    ///
+    /// If `isStale` is true, an outdated value is acceptable.
     func item(of key: [UInt8], in group: String, isStale: Bool) throws(ClusterError) -> KeyValueStore.Item?
     func change(_ command: KeyValueCommand, in group: String) throws(ClusterError) -> KeyValueOutcome
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage
 }
 
-/// A cluster as a program acts on it: through a node in this process, or one that is asked over HTTP.
+/// A program's access to a cluster, either through a node in this process or over HTTP.
 package protocol ClusterAccess: GroupAccess {
-    /// `isStream`: Whether the job is one.
+    /// Submits a job.
     ///
-    /// - Returns: The job's id, as people name it.
+    /// `isStream` specifies whether it is a streaming job.
+    ///
+    /// - Returns: The human-readable job ID.
     func submit(_ program: JobSubmission, isStream: Bool) throws(ClusterError) -> String
 
-    /// `waits`: Whether the answer may be held back for some seconds while the job goes on.
+    /// Returns a job's status.
+    ///
+    /// If `waits` is true, the call may block for a few seconds while the job is running.
     func job(_ id: String, waits: Bool) throws(ClusterError) -> SubmittedJobStatus
     func cancel(_ id: String) throws(ClusterError)
 }
 
-/// What a cluster says of a job.
+/// The status of a job as reported by a cluster.
 package struct SubmittedJobStatus: Sendable {
     package let hasEnded: Bool
 
     /// `submitted`, `running`, `finished`, `failed` or `cancelled`.
     package let state: String
 
-    /// Nil until it has ended.
+    /// The result, or nil until the job has ended.
     package let result: ProgramResult?
 
     package init(hasEnded: Bool, state: String, result: ProgramResult?) {

@@ -4,9 +4,11 @@ internal import Engine
 internal import FluentSyntax
 internal import RaftKV
 
-/// Replicated maps of Raft groups, as programs define them.
+/// The builtins for replicated maps, which programs define as Raft groups.
 extension ClusterBuiltins {
-    /// Notes it; the group is made, and its state restored, when the form has been evaluated.
+    /// Records the definition.
+    ///
+    /// The group is created and its state restored after the form has been evaluated.
     mutating func defineRaftNode(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
         let options = arguments.count > 2 ? arguments[1] : .nil
         guard arguments[0].isText, ClusterNode.isGroupName(arguments[0].text.string) else {
@@ -44,7 +46,7 @@ extension ClusterBuiltins {
         throw EvaluationError(.invalidArgument(operation: Builtin.raftNode.name, reason: reason), at: range)
     }
 
-    /// Of a number, or a span such as `"150 ms"`.
+    /// Converts a number, or a duration such as `"150 ms"`, to milliseconds.
     private static func milliseconds(_ value: Value) -> UInt32? {
         switch value.tag {
         case .integer: UInt32(exactly: value.integer)
@@ -53,7 +55,7 @@ extension ClusterBuiltins {
         }
     }
 
-    /// The group of a Raft node, which is made before it is used first.
+    /// Returns the group of a Raft node, and creates it on first use.
     private mutating func group(
         of value: Value,
         _ builtin: Builtin,
@@ -80,7 +82,9 @@ extension ClusterBuiltins {
 
     // MARK: Changing and reading
 
-    /// - Returns: False where the key hadn't the expected value, or wasn't there to be removed.
+    /// Proposes a change.
+    ///
+    /// Returns false if the key did not have the expected value, or did not exist for a delete.
     mutating func propose(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Bool {
         let (index, group) = try self.group(of: arguments[0], .raftPropose, at: range)
         guard !self.forms.isWaiting(index) else {
@@ -104,15 +108,17 @@ extension ClusterBuiltins {
             operation.text.string == "cas"
             ? try self.exchange(change.member("expected") ?? .nil, command, in: group, at: range)
             : try self.change(command, in: group, at: range)
-        // What a function changes that saves the state is saved with the next change.
+        // Changes made by the function that saves the state are saved with the next change.
         let isSaving = self.forms.running == index
         if isDone, !isSaving, self.forms.raftNodes[index].savesState { self.forms.add(.changed(node: index)) }
         return isDone
     }
 
-    /// Makes the change where the value is as expected, as `=` tells: others may have written the same value in another way.
+    /// Applies the change if the current value equals the expected one according to `=`.
     ///
-    /// - Returns: False where it is another.
+    /// Bytes are not compared, because another client may have encoded the same value differently.
+    ///
+    /// - Returns: False if the value differs.
     private func exchange(
         _ expected: Value,
         _ command: KeyValueCommand,
@@ -133,22 +139,24 @@ extension ClusterBuiltins {
                 return false
             }
             command.condition = item.map { .hasVersion($0.version) } ?? .isAbsent
-            // Somebody was faster, perhaps with the same value.
+            // On a conflict, retry: the other client may have written the same value.
             if try self.change(command, in: group, at: range) { return true }
         }
     }
 
-    /// Room for a value and what it is made of.
+    /// The memory limit for a decoded value.
     private static var exchangeBytesLimit: Int { 64 << 20 }
 
-    /// - Returns: False where the condition didn't hold.
+    /// Applies a command.
+    ///
+    /// Returns false if its condition was not met.
     private func change(
         _ command: KeyValueCommand,
         in group: String,
         at range: SourceRange
     ) throws(EvaluationError) -> Bool {
         var command = command
-        // However often it is sent, it takes effect once.
+        // The idempotency key makes the command take effect once, even if it is retried.
         command.request = IdempotencyKey(bytes: Array(self.context.uuid().utf8))
         let outcome = try self.context.askCluster(range) { [command] access throws(ClusterError) in
             try access.change(command, in: group)
@@ -188,7 +196,9 @@ extension ClusterBuiltins {
         }
     }
 
-    /// Text stands for itself, anything else for its JSON.
+    /// Returns the bytes of a key.
+    ///
+    /// A string is used as is, and any other value is converted to JSON.
     private func key(_ value: Value, _ builtin: Builtin, at range: SourceRange) throws(EvaluationError) -> [UInt8] {
         let key = value.isText ? value.text.array : try self.json(of: value, builtin, at: range)
         guard (1...KeyValueStore.keyBytesLimit).contains(key.count) else {
@@ -200,10 +210,12 @@ extension ClusterBuiltins {
 
     // MARK: State
 
-    /// A key that is there while a state is being restored; programs can't name it.
+    /// A marker key that exists while a state is being restored.
+    ///
+    /// Programs cannot refer to it.
     private static var restoringKey: [UInt8] { [0] }
 
-    /// Whether a Raft node has nothing yet, or only a part of what somebody was restoring.
+    /// Returns whether a Raft node is empty or contains only an incomplete restore.
     func isNew(_ index: Int) throws(EvaluationError) -> Bool {
         let node = self.forms.raftNodes[index]
         let isRestoring = try self.context.askCluster(node.range) { access throws(ClusterError) in
@@ -213,7 +225,7 @@ extension ClusterBuiltins {
         return try self.state(of: index) == nil
     }
 
-    /// Everything in the map of a Raft node, as a JSON object; nil where there is nothing.
+    /// Returns the contents of a Raft node's map as a JSON object, or nil if the map is empty.
     func state(of index: Int) throws(EvaluationError) -> [UInt8]? {
         let node = self.forms.raftNodes[index]
         var buffer = ByteBuffer()
@@ -241,12 +253,12 @@ extension ClusterBuiltins {
         buffer.append(":")
         var arena = Arena(limitBytes: 16 * KeyValueStore.valueBytesLimit)
         let text = String(decoding: entry.item.value, as: UTF8.self)
-        // Others may have stored what isn't JSON.
+        // Other clients may have stored values that are not JSON.
         let isJSON = arena.makeText(.string, utf8: text).map { (try? JSONReader.read($0.text, in: &arena)) != nil }
         buffer.append(utf8: isJSON == true ? text : String(decoding: Self.json(text), as: UTF8.self))
     }
 
-    /// Puts in what a program kept, where others haven't put something since.
+    /// Restores the entries that a program saved, except for keys that another client has set since.
     func restore(_ state: Value, in index: Int) throws(EvaluationError) {
         let node = self.forms.raftNodes[index]
         guard state.tag != .nil else { return }

@@ -9,7 +9,7 @@ internal import PathCalls
 internal import Platform
 internal import RaftKV
 
-/// Handles the builtins for cluster membership and Raft key-value groups.
+/// The handler for the builtins for cluster membership and Raft key-value groups.
 struct ClusterBuiltins {
     let context: ProgramContext
     let handles: ProgramHandles
@@ -46,14 +46,14 @@ struct ClusterBuiltins {
         }
     }
 
-    // MARK: Asking
+    // MARK: Queries
 
     private func status(at range: SourceRange) throws(EvaluationError) -> NodeStatus {
         if self.context.isClusterOfOne { return .ofOne }
         return try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }
     }
 
-    /// The value of `cluster:nodes`, `cluster:node-count`, `cluster:self` or `cluster:leader`.
+    /// Returns the value of `cluster:nodes`, `cluster:node-count`, `cluster:self` or `cluster:leader`.
     static func json(answering builtin: Builtin, from status: NodeStatus) -> [UInt8] {
         switch builtin {
         case .clusterNodes: self.json(status.nodes.filter(\.isUp))
@@ -69,10 +69,10 @@ struct ClusterBuiltins {
         self.forms.note(try self.status(at: hook.range).nodes)
     }
 
-    /// Sees who has come and gone, where the program wants to hear of that.
+    /// Checks which nodes have joined or left, if the program has hooks for those events.
     mutating func lookAtNodes() {
         guard !self.forms.hooks.isEmpty, let status = try? self.context.membership.access?.status() else { return }
-        // While nobody leads nobody can say who is there.
+        // Without a leader, the membership is not reliable.
         if status.hasLeader { self.forms.note(status.nodes) }
     }
 
@@ -90,7 +90,9 @@ struct ClusterBuiltins {
         return Array(data)
     }
 
-    /// What isn't JSON is text: others may have stored it.
+    /// Parses stored bytes as JSON.
+    ///
+    /// Other clients may have stored bytes that are not JSON, and these become a string.
     func value(
         ofJSON text: [UInt8],
         in arena: inout Arena,
@@ -145,7 +147,8 @@ struct ClusterBuiltins {
         return .nil
     }
 
-    /// A submitted program is a member already, so `cluster:join` only checks the name of its cluster.
+    /// Checks the cluster name in `cluster:join`, which is all that it does in a submitted program because that is
+    /// already a member.
     private func checkIsMember(of name: String, at range: SourceRange) throws(EvaluationError) {
         if let actual = try self.status(at: range).name, actual != name {
             let message = "can't join '\(name)': this program was submitted to the cluster '\(actual)'"
@@ -208,7 +211,9 @@ struct ClusterBuiltins {
 
     // MARK: Files
 
-    /// Beside the program's working directory: that of the Raft node whose function is being called.
+    /// Returns the file name from the arguments.
+    ///
+    /// The default is a file in the working directory, named after the Raft node whose function is being called.
     private func fileName(
         _ arguments: ArraySlice<Value>,
         _ builtin: Builtin,

@@ -2,14 +2,14 @@ internal import ClusterCore
 internal import ClusterService
 internal import FluentSyntax
 
-/// What a program has defined and asked for of its cluster.
+/// The Raft nodes and membership hooks that a program has defined, and their pending events.
 struct ClusterForms {
-    /// What `define-raft-node` makes: a replicated map, and functions of the program around it.
+    /// The result of `define-raft-node`: a replicated map and the program's functions that save and restore it.
     struct RaftNode {
         let name: String
         let times: GroupTimes?
 
-        /// The number of its options, which the machine keeps; nil where it has none.
+        /// The index under which the virtual machine stores the node's options, or nil if it has none.
         let options: Int?
         let savesState: Bool
         let restoresState: Bool
@@ -17,14 +17,14 @@ struct ClusterForms {
         var isMade = false
     }
 
-    /// A function that is called with a node that has come, or one that has gone.
+    /// A function that is called when a node joins, or when a node leaves.
     struct Hook {
         let function: Int
         let hearsOfArrivals: Bool
         let range: SourceRange
     }
 
-    /// Something that functions of the program are to be called for, between its forms.
+    /// An event for which the program's functions are called between top-level forms.
     enum Event {
         case defined(node: Int)
         case changed(node: Int)
@@ -33,28 +33,30 @@ struct ClusterForms {
 
     var raftNodes: [RaftNode] = []
 
-    /// The Raft node whose function is being called: files have its name.
+    /// The Raft node whose function is being called.
+    ///
+    /// Its name is the default file name.
     var running: Int?
     private(set) var hooks: [Hook] = []
 
-    /// Hooks of a cluster of one, which take effect if the program joins a cluster later.
+    /// The hooks of a cluster of one, which take effect if the program joins a cluster later.
     var deferredHooks: [Hook] = []
     private var events: [Event] = []
 
-    /// The nodes that were up at the last look; nil before the first.
+    /// The nodes that were up at the last poll, or nil before the first poll.
     private var present: [UInt32: NodeStatus.Node]?
 
     mutating func add(_ hook: Hook) { self.hooks.append(hook) }
 
     mutating func add(_ event: Event) {
-        // One call with the newest state stands for several changes.
+        // Coalesce changes, because one call with the newest state covers them all.
         if case .changed(let node) = event {
             for case .changed(node) in self.events { return }
         }
         self.events.append(event)
     }
 
-    /// Whether a Raft node is still to get the state with which it begins.
+    /// Returns whether a Raft node is still waiting for its initial state to be restored.
     func isWaiting(_ index: Int) -> Bool {
         guard self.raftNodes[index].restoresState else { return false }
         return self.events.contains { if case .defined(index) = $0 { true } else { false } }
@@ -62,7 +64,7 @@ struct ClusterForms {
 
     mutating func takeEvent() -> Event? { self.events.isEmpty ? nil : self.events.removeFirst() }
 
-    /// Notes who is up now, and who has come and gone since the last look.
+    /// Records which nodes are up, and adds events for those that joined or left since the last poll.
     mutating func note(_ nodes: [NodeStatus.Node]) {
         let now = Dictionary(nodes.filter(\.isUp).map { ($0.id, $0) }) { $1 }
         defer { self.present = now }

@@ -2,28 +2,38 @@ package import ClusterCore
 package import ClusterService
 package import Credentials
 
-/// What `(cluster:join …)` asks for.
+/// The arguments of `(cluster:join …)`.
 package struct JoinWish: Sendable {
     package var clusterName: String
 
-    /// Nodes of the cluster; the first of them founds it where none answers.
+    /// The seed nodes.
+    ///
+    /// The first one creates the cluster if no seed responds.
     package var seeds: [NodeAddress] = []
 
-    /// Ports for other nodes; nil: any, and no second one.
+    /// The ports on which to listen for other nodes.
+    ///
+    /// If nil, any free port is used and there is no second port.
     package var port: Int?
     package var secondPort: Int?
 
-    /// Where others reach this machine; nil: at a seed that is this machine's, else on this machine only.
+    /// The host at which other nodes reach this one.
+    ///
+    /// If nil, a seed address of this machine is used, or else the loopback address.
     package var host: String?
     package var token: JoinToken?
 
-    /// Where the node's state lies; nil: in a temporary directory that goes with it.
+    /// The directory for the node's state.
+    ///
+    /// If nil, a temporary directory is used and removed with the node.
     package var directory: String?
 
-    /// Whether it listens beyond this machine though its connections aren't secured.
+    /// Whether the node may listen on a non-loopback address although its connections are not secured.
     package var isInsecure = false
 
-    /// Nil: a node that comes and goes with its program, and on which nothing depends.
+    /// The node's roles.
+    ///
+    /// If nil, the node comes and goes with its program, and nothing depends on it.
     package var roles: NodeRoles?
 
     package init(clusterName: String) { self.clusterName = clusterName }

@@ -4,13 +4,13 @@ internal import JobExecution
 internal import Platform
 
 extension ProgramContext {
-    /// How often a request is made again that failed for now, and after how long.
+    /// The maximum number of attempts after transient failures, and the pause between them.
     private static var tries: Int { 40 }
     private static var pauseMilliseconds: Int64 { 250 }
 
-    /// Whether the program has no cluster, and so is the only node of its own.
+    /// Whether the program has no cluster and so acts as a cluster of one node.
     ///
-    /// A program in a worker process is not: its cluster exists, although the program cannot reach it.
+    /// This is false in a worker process, whose cluster exists although the program cannot reach it.
     var isClusterOfOne: Bool {
         if case .nowhere = self.options.actors { false } else { self.membership.access == nil }
     }
@@ -29,7 +29,9 @@ extension ProgramContext {
         }
     }
 
-    /// Asks the program's cluster; what fails for now is asked again, and so must do no harm twice.
+    /// Sends a request to the program's cluster.
+    ///
+    /// Transient failures are retried, so `body` must be idempotent.
     func askCluster<Answer>(
         _ range: SourceRange,
         _ body: (any GroupAccess) throws(ClusterError) -> Answer
@@ -42,7 +44,7 @@ extension ProgramContext {
             do throws(ClusterError) {
                 return try body(access)
             } catch {
-                // Once it may have been done, no other failure says that it wasn't.
+                // Once the outcome is unknown, a later error does not prove that the request had no effect.
                 if error == .unknownOutcome || doubt != .unknownOutcome { doubt = error }
                 guard error.isTransient else { break }
                 pause.wait(milliseconds: Self.pauseMilliseconds)

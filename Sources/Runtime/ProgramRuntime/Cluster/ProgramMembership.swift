@@ -4,40 +4,42 @@ package import Engine
 package import ServingService
 internal import Synchronization
 
-/// A program's place in a cluster that it has joined.
+/// A program's membership in a cluster that it has joined.
 package protocol ClusterMembership: Sendable {
     var access: any ClusterAccess { get }
 
-    /// The exact data of the cluster.
+    /// The cluster's transactional store.
     var data: any DataLog { get }
     var serving: ServingNodeService? { get }
     var eventual: (any EventualStore)? { get }
     func leave()
 }
 
-/// How a program joins a cluster.
+/// A means for a program to join a cluster.
 package protocol ClusterJoining: Sendable {
-    /// Blocks until the program is a member; `log` gets what happens on the way.
+    /// Blocks until the program is a member.
+    ///
+    /// `log` receives progress messages.
     func join(
         _ wish: JoinWish,
         log: @escaping @Sendable (String) -> Void
     ) throws(ClusterError) -> any ClusterMembership
 }
 
-/// The cluster that a running program belongs to, or acts on.
+/// The cluster that a running program belongs to or operates on.
 final class ProgramMembership: Sendable {
     private let given: (any ClusterAccess)?
     private let joined = Mutex<(any ClusterMembership)?>(nil)
 
-    /// The groups of a program without a cluster; nil until the first is used.
+    /// The groups of a program without a cluster, or nil until the first one is used.
     private let own = Mutex<(any GroupAccess)?>(nil)
 
     init(_ given: (any ClusterAccess)?) { self.given = given }
 
-    /// Nil for a program without a cluster.
+    /// The access to the cluster, or nil for a program without a cluster.
     var access: (any ClusterAccess)? { self.joined.withLock { $0?.access } ?? self.given }
 
-    /// The exact data of the cluster that was joined.
+    /// The transactional store of the cluster that was joined.
     var data: (any DataLog)? { self.joined.withLock { $0?.data } }
 
     /// The services of the node with which the program has joined.
@@ -59,7 +61,7 @@ final class ProgramMembership: Sendable {
 
     var eventual: (any EventualStore)? { self.joined.withLock { $0?.eventual } }
 
-    /// - Throws: It is a member already, or can't be one.
+    /// Joins a cluster, and throws if the program is already a member or cannot become one.
     func join(_ make: () throws(ClusterError) -> any ClusterMembership) throws(ClusterError) {
         guard self.joined.withLock({ $0 == nil }) else {
             throw .refused("can't join a second cluster: a program belongs to one")

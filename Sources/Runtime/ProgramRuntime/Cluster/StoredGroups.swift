@@ -4,7 +4,7 @@ internal import Platform
 internal import RaftKV
 internal import Synchronization
 
-/// The Raft groups of a program that has no cluster, in a directory.
+/// The Raft groups of a program without a cluster, stored in a directory.
 ///
 /// They run on a node that is the only voter and opens no port.
 final class StoredGroups: GroupAccess {
@@ -31,7 +31,9 @@ final class StoredGroups: GroupAccess {
 
     func status() -> NodeStatus { .ofOne }
 
-    /// Ignores the timeouts, because a single voter needs no failure detection.
+    /// Creates a group.
+    ///
+    /// The timeouts are ignored, because a single voter needs no failure detection.
     func makeGroup(_ name: String, times: GroupTimes?) throws(ClusterError) {
         try self.wait { node async throws(ClusterError) in try await node.makeGroup(name, of: .raftKV) }
     }

@@ -31,7 +31,7 @@ extension DataBuiltins {
         return value
     }
 
-    /// Submits the journal entry of a write at once, without waiting for its commit.
+    /// Submits the journal entry of a write immediately, without waiting for its commit.
     ///
     /// Other entries wait for the program's next transaction, and a restart before then would repeat the write.
     private func journalWrite() throws(EvaluationError.Code) {

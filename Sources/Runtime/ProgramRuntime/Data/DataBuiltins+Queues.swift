@@ -6,7 +6,9 @@ internal import Engine
 internal import FluentSyntax
 internal import Platform
 
-/// A lock that the program holds: whatever it changes meanwhile counts only if it does.
+/// A lock that the program holds.
+///
+/// The program's writes commit only if it still holds the lock.
 struct HeldLock {
     let name: String
     let key: DataKey
@@ -29,9 +31,11 @@ struct HeldLock {
     }
 }
 
-/// Queues and locks outside of transactions.
+/// Queues and locks outside transactions.
 extension DataBuiltins {
-    /// Leases the first item of a queue; nil where none comes.
+    /// Leases the first item of a queue.
+    ///
+    /// Returns nil if no item arrives in time.
     mutating func leaseItem(
         _ arguments: [Value],
         of queue: DataReference,
@@ -69,13 +73,13 @@ extension DataBuiltins {
         repeat {
             let outcome = try self.send([], [lease], calls)
             guard case .done(_, let items) = outcome else { throw DataCalls.refusal(outcome) }
-            // An item whose answer was lost comes again when its time is over.
+            // If the response was lost, the item is redelivered when its lease expires.
             if let item = items.last { return item }
         } while !calls.isOver
         return nil
     }
 
-    /// The `:wait` of a call, which may stand behind its arguments.
+    /// Returns the `:wait` option of a call, which may follow its arguments.
     static func patience(
         _ options: ArraySlice<Value>,
         for builtin: Builtin,
@@ -84,7 +88,7 @@ extension DataBuiltins {
         try options.first?.option("wait")?.milliseconds(atLeast: 0, for: builtin, at: range) ?? 0
     }
 
-    /// Takes something as soon as a queue has an item, or gives up.
+    /// Calls `take` whenever the queue has an item, until it succeeds or the timeout expires.
     mutating func waitForItem<Item, Failure: Error>(
         of key: DataKey,
         _ calls: DataCalls,
@@ -107,7 +111,7 @@ extension DataBuiltins {
         }
     }
 
-    /// - Returns: Whether the item was still with this program.
+    /// Finishes a leased item, and returns whether this program still held the lease.
     mutating func finishItem(
         _ value: Value,
         of queue: DataReference,
@@ -129,9 +133,10 @@ extension DataBuiltins {
 
     // MARK: Locks
 
-    /// Has a transaction committed if this program still has its locks, which begin their time again.
+    /// Commits a transaction if this program still holds its locks, and renews their leases.
     ///
-    /// `value`: What the call under way comes to if the transaction counts; nil where that depends on its outcome.
+    /// `value` is the result of the current call if the transaction commits, or nil if the result depends on the
+    /// outcome.
     mutating func send(
         _ reads: [DataTransaction.Read],
         _ operations: [DataTransaction.Operation],
@@ -162,7 +167,9 @@ extension DataBuiltins {
         return outcome
     }
 
-    /// Takes a lock or, with a second argument, gives it back; a run that goes on holds what the one before it did.
+    /// Acquires a lock, or releases it if there is a second argument.
+    ///
+    /// A restarted run holds the locks of the previous run.
     mutating func useLock(
         _ lock: DataReference,
         _ arguments: [Value],
@@ -170,7 +177,7 @@ extension DataBuiltins {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         let isTaking = arguments.count == 1
-        // The transaction that took it wrote the note.
+        // The transaction that acquired the lock also wrote the journal entry, so their versions are equal.
         let token = self.journal.isReplaying ? self.journal.left.first?.version : nil
         if token != nil, !isTaking { self.locks.removeAll { $0.name == lock.name } }
         _ = try self.journal.performOnce(arguments, at: range, in: &arena) { _ throws(EvaluationError) in
@@ -219,7 +226,9 @@ extension DataBuiltins {
         }
     }
 
-    /// - Throws: Others may have had it, while the program did what only its holder may.
+    /// Releases a lock.
+    ///
+    /// Throws if it was lost, because another program may then have held it during the critical section.
     private mutating func giveBack(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
         guard let place = self.locks.firstIndex(where: { $0.name == lock.name }) else { return }
         let held = self.locks.remove(at: place)

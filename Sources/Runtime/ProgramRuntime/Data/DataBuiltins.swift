@@ -7,7 +7,7 @@ internal import Environment
 internal import FluentSyntax
 internal import Platform
 
-/// Handles the builtins of the transactional store: maps, queues, locks and transactions.
+/// The handler for the builtins of the transactional store: maps, queues, locks and transactions.
 struct DataBuiltins {
     let context: ProgramContext
     let journal: CallJournal
@@ -26,7 +26,7 @@ struct DataBuiltins {
 
     var isInTransaction: Bool { self.transaction != nil }
 
-    /// Does what a builtin says: as a part of the open transaction, or as one of its own.
+    /// Performs a builtin as part of the open transaction, or else in a transaction of its own.
     mutating func perform(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -55,7 +55,7 @@ struct DataBuiltins {
         return try self.performAlone(builtin, arguments, on: reference, at: range, in: &arena).value
     }
 
-    /// Does it in a transaction of its own.
+    /// Performs a builtin in a transaction of its own.
     private mutating func performAlone(
         _ builtin: Builtin,
         _ arguments: [Value],
@@ -106,7 +106,7 @@ struct DataBuiltins {
         }
     }
 
-    /// The keys of a map, in the order of their encodings.
+    /// Returns the keys of a map, in the order of their encodings.
     private func keys(
         of map: DataReference,
         at range: SourceRange,
@@ -132,7 +132,8 @@ struct DataBuiltins {
         return Value(.list, of: list)
     }
 
-    /// Pairs of key and value in the same order: all, or those whose keys are texts that begin so.
+    /// Returns key-value pairs in the order of the encoded keys, optionally only for string keys that start with
+    /// `prefix`.
     private func entries(
         of map: DataReference,
         prefix: Value?,
@@ -210,7 +211,7 @@ struct DataBuiltins {
             self.transaction?.work.undo()
             return false
         }
-        // An error that came of what isn't so any more isn't one.
+        // An error that was caused by stale reads is not reported; the transaction is retried instead.
         if error.code != .cancelled, !open.isReplayed, !open.isSettled, !open.calls.isOver,
             let outcome = try? self.send(
                 open.work.transactionReads,
@@ -230,7 +231,7 @@ struct DataBuiltins {
         return false
     }
 
-    /// Ends the outermost transaction, and has the journal keep what it came to, unless its commit has.
+    /// Ends the outermost transaction and records its outcome in the journal, unless the commit has already done so.
     private mutating func close(_ outcome: CallNote.Outcome, at range: SourceRange) throws(EvaluationError) {
         guard let open = self.transaction.take() else { return }
         let notes = self.journal.endTransaction()
@@ -242,9 +243,9 @@ struct DataBuiltins {
         throw EvaluationError(code, at: range)
     }
 
-    /// Has the log take what was done.
+    /// Commits the open transaction.
     ///
-    /// - Returns: False where something that was read has changed: then it is to be done again.
+    /// - Returns: False if it conflicted and must be retried.
     private mutating func commit(
         for builtin: Builtin,
         answering value: Value,
@@ -278,7 +279,7 @@ struct DataBuiltins {
 }
 
 extension DataOutcome {
-    /// Whether something has changed that was read.
+    /// Whether data that the transaction read has changed.
     fileprivate var isOutdated: Bool {
         switch self {
         case .conflict, .missing: true
@@ -290,16 +291,16 @@ extension DataOutcome {
 extension ProgramTransaction {
     private static let pauseMillisecondsLimit: Int64 = 64
 
-    /// Lets others end first, longer after each try.
+    /// Backs off before a retry, for longer after each attempt.
     fileprivate func pause(for builtin: Builtin, _ entropy: any Entropy) throws(EvaluationError.Code) {
         guard !self.calls.isOver else {
             let reason =
                 "it was tried \(self.tryCount) times in \(self.calls.timeoutMilliseconds) ms, and each time others had changed what "
                 + "it reads; read less in it, or give it a longer :timeout"
-            // Not an error of the program: another time it may work.
+            // This is not a program error, because a later attempt may succeed.
             throw .host(message: "\(builtin.name): \(reason)")
         }
-        // Others wait for a transaction that has priority.
+        // Other transactions wait for one that has priority, so it must not pause.
         guard self.tryCount > 1, self.priority == nil else { return }
         let longest = min(1 << Int64(min(self.tryCount, 10)), Self.pauseMillisecondsLimit)
         self.calls.log.wait(for: Wakeup(), atMost: Int64(entropy.next() % UInt64(longest)))

@@ -10,7 +10,7 @@ extension DataCalls: DataSource {
             .map { DataItem($0) }
     }
 
-    /// The commit checks the lease.
+    /// Returns true, because the commit checks the lease.
     package func mayHold(_ number: UInt64, attempt: UInt16, of queue: DataPlace) throws(EvaluationError.Code) -> Bool {
         true
     }

@@ -2,7 +2,7 @@ internal import DataCore
 internal import DataService
 internal import Platform
 
-/// Wakes a thread when exact data may be as it needs them.
+/// An observer that wakes a thread when the store may satisfy a condition.
 final class DataWatch: DataFollower {
     private let log: any DataLog
     private let isReady: @Sendable (DataStore) -> Bool
@@ -20,6 +20,8 @@ final class DataWatch: DataFollower {
         if self.isReady(store) { self.wakeup.signal() }
     }
 
-    /// Returns when they may be, or after a while: this process may have no copy of the data.
+    /// Waits until the condition may hold or the timeout expires.
+    ///
+    /// The timeout is needed because this process may have no replica.
     func wait(atMost milliseconds: Int64) { self.log.wait(for: self.wakeup, atMost: milliseconds) }
 }

@@ -4,27 +4,29 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 
-/// What `watch-map` makes: a function of the program, and how far it has heard of the changes of a map.
+/// The result of `watch-map`: a function of the program, and its position in the changes of a map.
 struct MapWatch {
-    /// The number under which the machine keeps it.
+    /// The index under which the virtual machine stores the function.
     let function: Int
     let range: SourceRange
     private let map: String
     private let writer: JournalWriter
     private let context: ProgramContext
 
-    /// The row in which a job notes how far it is, for its next run.
+    /// The key of the row in which a job records its position for its next run.
     private var bookmark: DataKey?
     private(set) var seen: UInt64 = .max
     private let keys = WatchedKeys()
 
-    /// Whether it starts at the bookmark of an earlier run, and has not fetched changes yet.
+    /// Whether the watch starts at the bookmark of an earlier run and has not fetched changes yet.
     private var isResuming = false
 
     /// An eventually consistent map, and the position in the changes that this node has seen.
     private var eventual: (store: any EventualStore, collection: Int, position: UInt64)?
 
-    /// Begins behind the newest change, or where the last run of the job was; `number`: how many the program has begun before.
+    /// Starts after the newest change, or at the position of the job's previous run.
+    ///
+    /// `number` is the index of the watch within the program.
     init(
         _ reference: DataReference,
         function: Int,
@@ -119,7 +121,7 @@ struct MapWatch {
         return changes
     }
 
-    /// The function has heard of all changes up to this version.
+    /// Records that the function has received all changes up to this version.
     func note(_ version: UInt64) throws(EvaluationError.Code) {
         guard let bookmark else { return }
         try self.writer.post(

@@ -21,7 +21,9 @@ final class StandaloneEventualStore: Sendable {
 
     var store: LocalEventualStore? { self.open.withLock { $0?.store } }
 
-    /// `directory` is nil if the data ends with the program.
+    /// Opens the store.
+    ///
+    /// If `directory` is nil, the data is lost when the program ends.
     func open(
         directory: String?,
         hasWorkers: Bool,
@@ -76,7 +78,7 @@ extension ProgramContext {
         }
     }
 
-    /// The store for the program's actors; nil if the program names no eventually consistent data.
+    /// Returns the store for the program's actors, or nil if the program uses no eventually consistent data.
     func eventualStoreForActors() throws(EvaluationError.Code) -> (any EventualStore)? {
         self.mayUseEventual ? try self.openEventual() : nil
     }

@@ -6,20 +6,20 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// The exact data of a running program: those of the cluster that it belongs to, or its own.
+/// The transactional store of a running program: either that of its cluster or its own.
 ///
 /// Isolation: any thread.
 final class ProgramStorage: Sendable {
     private struct State {
-        /// For the data that the program begins with, and for those of the cluster that it has joined.
+        /// The writers for the store that the program starts with, and for that of the cluster that it has joined.
         var first: JournalWriter?
         var joined: JournalWriter?
 
-        /// Ends the log that is the program's own.
+        /// A function that closes the program's own log.
         var close: (@Sendable () -> Void)?
     }
 
-    /// Where its own are kept; nil: they are gone with the program.
+    /// The directory of the program's own store, or nil if the data is lost when the program ends.
     let directory: String?
     let eventual = StandaloneEventualStore()
     private let shared: (any DataLog)?
@@ -27,7 +27,9 @@ final class ProgramStorage: Sendable {
     private let warn: @Sendable (String) -> Void
     private let state = Mutex(State())
 
-    /// `warn` gets what happens to the data, for people.
+    /// Creates the storage.
+    ///
+    /// `warn` receives human-readable warnings about the store.
     init(_ options: RunOptions, warn: @escaping @Sendable (String) -> Void) {
         self.shared = options.data
         self.home = options.actors
@@ -35,7 +37,9 @@ final class ProgramStorage: Sendable {
         self.warn = warn
     }
 
-    /// `joined`: The log of the cluster that the program has joined by now.
+    /// Returns the writer for the current store.
+    ///
+    /// `joined` is the log of the cluster that the program has joined, if any.
     func open(joined: (any DataLog)?) throws -> JournalWriter {
         try self.state.withLock { state in
             if let joined {
@@ -91,10 +95,11 @@ final class ProgramStorage: Sendable {
 }
 
 extension ProgramContext {
-    /// Whether nobody else reaches the program's exact data.
+    /// Whether only this program can access its transactional store.
     var hasOwnData: Bool { self.options.data == nil && self.membership.data == nil }
 
-    /// The way to the exact data of the program's cluster, or to its own where it has none.
+    /// Returns the writer for the transactional store of the program's cluster, or for its own store if it has no
+    /// cluster.
     func openData() throws(EvaluationError.Code) -> JournalWriter {
         do { return try self.data.open(joined: self.membership.data) } catch { throw .host(message: "\(error)") }
     }
@@ -103,7 +108,7 @@ extension ProgramContext {
         DataCalls(writer.log, timeoutMilliseconds: timeoutMilliseconds) { self.wasCancelled }
     }
 
-    /// Waits until the log has all that the program has done.
+    /// Waits until all of the program's writes have committed.
     func flushData() throws(EvaluationError.Code) {
         try self.flushEventual()
         for writer in self.data.writers { try writer.flush(by: self.calls(writer)) }

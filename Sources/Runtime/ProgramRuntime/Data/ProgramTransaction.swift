@@ -3,16 +3,18 @@ internal import DataService
 internal import Engine
 internal import Environment
 
-/// What the top level of a program does with exact data as a whole.
+/// A transaction that the top level of a program runs on the transactional store.
 struct ProgramTransaction {
     let calls: DataCalls
     var work: DataWork
 
-    /// Transactions that are open inside of each other: the outermost is committed.
+    /// The nesting depth.
+    ///
+    /// Only the outermost transaction is committed.
     var depth = 1
     var tryCount = 1
 
-    /// Whether an earlier run has brought it to its end.
+    /// Whether an earlier run has already completed the transaction.
     var isReplayed = false
 
     /// The priority of the last attempt; the store may hold a reservation for it.
@@ -24,7 +26,7 @@ struct ProgramTransaction {
         self.work = DataWork(reading: calls)
     }
 
-    /// Forgets what was done, for another try.
+    /// Discards the work done so far, in preparation for another attempt.
     mutating func retry() {
         self.work = DataWork(reading: self.calls)
         self.tryCount += 1
@@ -51,6 +53,6 @@ struct ProgramTransaction {
         _ = try? self.calls.log.commitAndWait(release)
     }
 
-    /// Whether nobody can have changed anything between what was read: it was one entry, and nothing is written.
+    /// Whether the transaction needs no commit, because it writes nothing and has read at most one entry.
     var isSettled: Bool { self.work.operations.isEmpty && self.work.reads.count < 2 }
 }

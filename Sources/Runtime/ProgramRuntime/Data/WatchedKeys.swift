@@ -1,6 +1,6 @@
 internal import DataCore
 
-/// The keys that a watched map has as far as its watcher knows, from which it derives the removals that it has missed.
+/// The keys of a watched map as last known to the watcher, used to derive the removals that it has missed.
 ///
 /// Isolation: the thread of the program. It is a class so that copies of a watch do not copy the keys.
 final class WatchedKeys {
@@ -12,7 +12,7 @@ final class WatchedKeys {
 
     static let bytesLimit = 256 << 20
 
-    /// The memory of a key besides its bytes.
+    /// The memory overhead of a key in addition to its bytes.
     private static let overheadBytes = 128
 
     func insert(_ key: DataKey) {

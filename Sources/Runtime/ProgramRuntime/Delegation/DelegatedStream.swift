@@ -8,7 +8,7 @@ internal import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// A stream that the worker process of a cluster's job runs for a top level in this process.
+/// A stream that runs in the worker process of a cluster job, on behalf of a top level in this process.
 final class DelegatedStream: JobDriver {
     let id: JobID
     private let name: String
@@ -55,7 +55,7 @@ final class DelegatedStream: JobDriver {
 }
 
 extension ProgramContext {
-    /// Has the job's worker process run a stream.
+    /// Makes the job's worker process run a stream.
     func delegate(
         _ stream: StreamDefinition,
         to streams: DelegatedStreams,

@@ -7,14 +7,14 @@ internal import Platform
 internal import Synchronization
 internal import WorkerService
 
-/// Runs in a worker process the streams that the top level on the job's manager submits.
+/// The part of a worker process that runs the streams submitted by the top level on the job's manager.
 ///
-/// Isolation: ``serve(_:in:)`` blocks the program's thread; ``add(_:)`` may come from any thread.
+/// Isolation: ``serve(_:in:)`` blocks the program's thread; ``add(_:)`` may be called from any thread.
 final class StreamFeed: Sendable {
     private let requests = Mutex<[StreamRequest]>([])
     private let wakeup = Wakeup()
 
-    /// Receives the news that a stream has ended.
+    /// A function that receives an event when a stream has ended.
     let send = Mutex<(@Sendable (ProgramNews) -> Void)?>(nil)
 
     private static let pollMilliseconds: Int64 = 100
@@ -49,7 +49,9 @@ final class StreamFeed: Sendable {
         }
     }
 
-    /// Reports a stream that cannot be started as one that has failed.
+    /// Starts a stream.
+    ///
+    /// If it cannot be started, it is reported as failed.
     private static func start(_ request: StreamRequest, of program: Program, in context: ProgramContext) -> RunningJob?
     {
         var failure = "the stream has no name"

@@ -4,7 +4,7 @@ internal import Engine
 internal import FluentSyntax
 internal import Platform
 
-/// Records the calls of a job's top level, and replays them if the job restarts on another node.
+/// A journal that records the calls of a job's top level, and replays them if the job restarts on another node.
 ///
 /// A call that an earlier run has made returns its recorded result and has no effect
 /// (`docs/decisions/0080-programs-replay-their-journal.md`).
@@ -16,7 +16,9 @@ final class CallJournal {
     /// The entries of earlier runs that this run has not replayed yet.
     private(set) var left: ArraySlice<ProgramJournal.Note> = []
 
-    /// False if the program is never restarted, and inside hooks, which run at different times in each run.
+    /// Whether calls are journaled.
+    ///
+    /// This is false if the program is never restarted, and inside hooks, which run at different times in each run.
     var isOn = false
 
     /// The current call, until its entry has been submitted.
@@ -35,22 +37,22 @@ final class CallJournal {
 
     private static var pauseMilliseconds: Int64 { 250 }
 
-    /// Takes the journal over, where the program is a job that has one.
+    /// Takes over the journal of earlier runs, if the program is a job that has one.
     func takeOver() throws(EvaluationError.Code) {
         guard self.context.isJournaled, case .cluster(let cluster) = self.context.options.actors else { return }
         let writer = try self.context.openData()
         self.left = try writer.takeOver(by: self.context.calls(writer))[...]
         self.isOn = true
-        // A run that slept until another one had ended the job finds no journal, and is soon cancelled.
+        // A run that was suspended while another run ended the job finds no journal, and will soon be cancelled.
         while !cluster.isOpen(cluster.job) {
             if self.context.wasCancelled { throw .cancelled }
             Wakeup().wait(milliseconds: Self.pauseMilliseconds)
         }
     }
 
-    /// Makes a call whose answer or effect another run must not have anew.
+    /// Performs a call whose result and effect must not be repeated after a restart.
     ///
-    /// `body` gives ``notes(for:)`` to the transaction that has its effect; any other outcome is noted here.
+    /// `body` passes ``notes(for:)`` to the transaction that applies its effect. Any other outcome is recorded here.
     func performOnce(
         _ arguments: [Value],
         at range: SourceRange,
@@ -76,7 +78,7 @@ final class CallJournal {
         }
     }
 
-    /// What an earlier run was answered; nil where it didn't come so far.
+    /// Returns the result that an earlier run recorded for this call, or nil if no run got this far.
     func recall(
         _ call: CallNote.Fingerprint,
         at range: SourceRange
@@ -92,13 +94,13 @@ final class CallJournal {
         throw deviation
     }
 
-    /// The notes that say that the call under way came to this value.
+    /// Returns the journal entries that record this value as the result of the current call.
     func notes(for value: Value) -> [[UInt8]] {
         guard let call = self.call else { return [] }
         return (self.transactionNotes ?? []) + [CallNote(call, CallNote.Outcome(value)).encoded]
     }
 
-    /// Notes the call under way, behind `earlier` ones, unless its transaction has.
+    /// Records the current call after the `earlier` entries, unless its transaction has already recorded it.
     func note(
         _ outcome: @autoclosure () -> CallNote.Outcome,
         behind earlier: [[UInt8]] = [],

@@ -2,11 +2,11 @@ internal import Engine
 internal import FluentSyntax
 internal import WireFormat
 
-/// What a call of the top level came to, as a ``ProgramJournal`` keeps it.
+/// The result of a top-level call, as stored in a ``ProgramJournal``.
 struct CallNote {
     enum Outcome {
         case value([UInt8])
-        /// What can't be stored, and so was given to the call: the default of a `get`.
+        /// A value that cannot be stored, which must therefore be the call's last argument: the default of a `get`.
         case lastArgument
         case failure(EvaluationError.Code)
 
@@ -24,11 +24,11 @@ struct CallNote {
         }
     }
 
-    /// Tells a run that it has taken another way than the one before.
+    /// A hash of a call, with which a run detects that it has diverged from the previous run.
     struct Fingerprint: Hashable {
         fileprivate var hash: UInt32
 
-        /// FNV-1a of the place of a call, and of those arguments that can be stored.
+        /// Computes the FNV-1a hash of a call's source position and of those arguments that can be stored.
         init(_ arguments: [Value], at range: SourceRange) {
             var buffer = ByteBuffer(capacity: 128)
             for argument in arguments { try? ValueCodec.encode(argument, into: &buffer) }
@@ -38,7 +38,7 @@ struct CallNote {
 
         fileprivate init(hash: UInt32) { self.hash = hash }
 
-        /// Of the end of a transaction.
+        /// The fingerprint of the end of a transaction.
         static let end = Fingerprint(hash: 0)
     }
 

@@ -3,7 +3,7 @@ internal import Environment
 internal import FluentSyntax
 internal import JobExecution
 
-/// Handles the builtins that print, and those that read the clock, random identifiers and parameters.
+/// The handler for the builtins that print, and for those that return the time, random identifiers and parameters.
 struct ConsoleBuiltins {
     let context: ProgramContext
 

@@ -2,7 +2,7 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 
-/// An object outside the machine to which a value of the program refers.
+/// An object outside the virtual machine to which a value of the program refers.
 enum ProgramHandle {
     case definition(ProgramDefinition)
     case connector(ConnectorCall)
@@ -18,7 +18,9 @@ enum ProgramHandle {
 final class ProgramHandles {
     private var handles: [ProgramHandle] = []
 
-    /// A program may name the same map, queue or lock many times, and each one gets a single handle.
+    /// The existing handles for data.
+    ///
+    /// A program may name the same map, queue or lock many times, but each gets only one handle.
     private var dataHandles: [DataReference: Value] = [:]
 
     func add(_ handle: ProgramHandle) -> Value {
@@ -26,7 +28,7 @@ final class ProgramHandles {
         return Value(.handle, bits: UInt64(self.handles.count - 1))
     }
 
-    /// Nil if the value is not a handle.
+    /// The object that a value refers to, or nil if the value is not a handle.
     subscript(value: Value) -> ProgramHandle? {
         value.tag == .handle && self.handles.indices.contains(Int(value.bits)) ? self.handles[Int(value.bits)] : nil
     }
@@ -52,7 +54,7 @@ final class ProgramHandles {
         return handle
     }
 
-    /// Returns nil if the value is not a map, queue or lock.
+    /// Returns the map, queue or lock that a value refers to, or nil if it refers to none.
     func dataReference(_ value: Value) -> DataReference? {
         guard value.dataForm != nil, case .data(let reference, _) = self.handles[Int(value.bits)] else { return nil }
         return reference

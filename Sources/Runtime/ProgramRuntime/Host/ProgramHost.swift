@@ -2,9 +2,9 @@ internal import Engine
 internal import FluentSyntax
 internal import JobExecution
 
-/// Evaluates the calls with effects that the top level of a program makes.
+/// The host that evaluates the calls with side effects in the top level of a program.
 ///
-/// It checks that a call is allowed, journals it, and passes it to the handler that the builtin's row names.
+/// It checks that a call is allowed, journals it, and passes it to the builtin's handler.
 struct ProgramHost: ~Copyable, MachineHost {
     let context: ProgramContext
 

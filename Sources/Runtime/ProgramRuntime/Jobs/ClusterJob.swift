@@ -6,7 +6,7 @@ internal import JobExecution
 internal import Platform
 internal import Synchronization
 
-/// A job that a cluster runs for a program of this process.
+/// A job that a cluster runs for a program in this process.
 final class ClusterJob: JobDriver {
     let id: JobID
     private let name: String
@@ -16,10 +16,12 @@ final class ClusterJob: JobDriver {
 
     private static let lookMilliseconds: Int64 = 250
 
-    /// Looks in a row at which nobody answers, a minute at least.
+    /// The number of consecutive failed polls after which waiting is abandoned.
+    ///
+    /// They take at least a minute.
     private static let failuresLimit = 240
 
-    /// Submits it.
+    /// Submits the job.
     init(
         _ program: JobSubmission,
         name: String,
@@ -42,7 +44,7 @@ final class ClusterJob: JobDriver {
                 failureCount = 0
                 if status.hasEnded { return self.summary(state, status.result, failure: nil) }
             } catch {
-                // It runs on, and whoever waits for it wants to know how it ends.
+                // The job keeps running, so keep polling for its result.
                 failureCount += 1
                 guard failureCount < Self.failuresLimit else {
                     let failure = "nobody says what became of \(self.id.rawValue), which may run on: \(error)"
@@ -58,7 +60,7 @@ final class ClusterJob: JobDriver {
     }
 
     func cancel() {
-        // Where nobody can be asked, the job runs on; whoever cancelled it sees that in its state.
+        // If no node is reachable, the job keeps running, and the caller can see that in its state.
         try? self.access.cancel(self.id.rawValue)
     }
 

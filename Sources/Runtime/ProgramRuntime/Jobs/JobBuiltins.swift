@@ -4,7 +4,7 @@ internal import JobExecution
 internal import JobPlan
 internal import JobsCore
 
-/// Handles the builtins that submit jobs, wait for them and read their results.
+/// The handler for the builtins that submit jobs, wait for them and read their results.
 struct JobBuiltins {
     private let context: ProgramContext
     private let handles: ProgramHandles

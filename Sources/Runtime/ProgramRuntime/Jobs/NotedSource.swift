@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import WorkerService
 
-/// A source of files that tells somebody what is odd about them when they are listed.
+/// A file source that reports warnings about its files when they are listed.
 struct NotedSource: Source {
     let source: any Source
     let note: @Sendable (String) -> Void
@@ -24,7 +24,7 @@ struct NotedSource: Source {
 }
 
 extension StreamEndpoints {
-    /// The same, whose sources of files are ``NotedSource``s.
+    /// Returns a copy in which the file sources are wrapped in ``NotedSource``.
     func noting(_ note: @escaping @Sendable (String) -> Void) -> StreamEndpoints {
         var endpoints = self
         endpoints.sources = StreamSources(

@@ -2,7 +2,7 @@ internal import FluentSyntax
 internal import JobPlan
 
 extension ProgramDefinition {
-    /// Refuses to read what is piped into this process where other processes are to read it.
+    /// Throws if the job reads standard input, which workers in other processes cannot read.
     func checkHasNoPipe() throws(EvaluationError) {
         guard let call = self.inputs.first(where: { $0.name == "stdin" }) else { return }
         let message =

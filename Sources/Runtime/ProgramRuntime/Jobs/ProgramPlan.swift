@@ -24,7 +24,7 @@ package enum ProgramDefinition: Sendable {
         }
     }
 
-    /// What it reads, but for tables.
+    /// The job's inputs, excluding tables.
     package var inputs: [ConnectorCall] {
         switch self {
         case .job(let job): [job.input]
@@ -32,7 +32,7 @@ package enum ProgramDefinition: Sendable {
         }
     }
 
-    /// Nil where it doesn't write files.
+    /// The output directory, or nil if the job does not write files.
     package var outputDirectory: String? {
         switch self {
         case .job(let job): job.output.outputDirectory
@@ -40,7 +40,9 @@ package enum ProgramDefinition: Sendable {
         }
     }
 
-    /// With the program's source all that another process needs.
+    /// The option values.
+    ///
+    /// Together with the program's source, they are all that another process needs to run the job.
     var optionValues: [String: Constant] {
         switch self {
         case .job(let job): job.optionValues
@@ -50,34 +52,36 @@ package enum ProgramDefinition: Sendable {
 }
 
 extension ConnectorCall {
-    /// The directory that it writes; nil where it doesn't write files.
+    /// The directory that the connector writes to, or nil if it does not write files.
     package var outputDirectory: String? {
         guard self.name == "distributed-path", case .string(let path) = self.arguments.first else { return nil }
         return LocalPath.resolved(String(decoding: path, as: UTF8.self), home: ProcessEnvironment.value("HOME"))
     }
 }
 
-/// One job of a program, as it was defined where the program runs.
+/// One job of a program, with the option values that it was defined with in the submitting process.
 package struct SubmittedJob: Sendable {
     let name: String
 
-    /// As ``OptionValues`` writes them.
+    /// The option values, encoded by ``OptionValues``.
     let optionValues: [UInt8]
 
-    /// Nil where the program is meant as a whole.
+    /// Returns nil if the name is empty, which means that the whole program is submitted.
     package init?(_ name: String, optionValues: [UInt8]) {
         guard !name.isEmpty else { return nil }
         self.name = name
         self.optionValues = optionValues
     }
 
-    /// `lambdas` are those of the program.
+    /// Encodes a definition.
+    ///
+    /// `lambdas` is the index of the program's lambdas.
     package init(_ definition: ProgramDefinition, _ lambdas: LambdaIndex) throws(MessageError) {
         self.name = definition.name
         self.optionValues = try OptionValues(lambdas).encode(definition.optionValues)
     }
 
-    /// Finds the job in a program that was checked here.
+    /// Finds the job in a program that was checked in this process.
     package func definition(in program: Program) throws(WorkerRefusal) -> ProgramDefinition {
         for form in program.forms {
             guard case .defineJob(let job) = form.kind, job.name == self.name else { continue }
@@ -94,12 +98,12 @@ package struct SubmittedJob: Sendable {
     }
 }
 
-/// How a job that a program defines will run.
+/// The execution plan of a job that a program defines.
 package enum ProgramPlan: Sendable {
     case job(PlannedJob)
     case stream(StreamPlan)
 
-    /// Parameters that are read and have no value.
+    /// The parameters that the job reads but that have no value.
     var unsetParameters: [(name: String, range: SourceRange)] {
         switch self {
         case .job(let job): job.unsetParameters

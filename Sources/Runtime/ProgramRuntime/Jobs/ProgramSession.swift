@@ -11,23 +11,24 @@ internal import Synchronization
 internal import Telemetry
 package import WorkerService
 
-/// Runs a program with streams in a worker process, for the manager that started it elsewhere in the cluster.
+/// A session that runs a streaming program in a worker process, for a manager elsewhere in the cluster.
 ///
-/// What it remembers lies in a directory of its node. A checkpoint exists when the manager says so: until then the thread that
-/// wrote it waits, and nothing of it becomes visible.
+/// The program's state is stored in a directory of the node. A checkpoint is committed only when the manager confirms
+/// it.
+/// Until then, the thread that wrote it waits and none of its output becomes visible.
 ///
 /// ## Order of calls
-/// ``run()`` once, on a thread that may block.
+/// Call ``run()`` once, on a thread that may block.
 package final class ProgramSession: Sendable {
     private struct State {
         var description: ProgramDescription?
 
-        /// Where the spans of the program belong, and what people call this process; nil: nobody wants them.
+        /// The parent of the program's spans and the display name of this process, or nil if tracing is off.
         var trace: (context: TraceContext, place: String)?
         var program: LocalProgram?
         var isStopRequested = false
 
-        /// The newest checkpoint of each stream that exists, and who waits for the next.
+        /// The newest committed checkpoint of each stream, and the threads that wait for the next one.
         var stored: [String: Int64] = [:]
         var waiting: [String: Wakeup] = [:]
         var heardAt: Duration
@@ -36,7 +37,7 @@ package final class ProgramSession: Sendable {
     private let stateDirectory: String
     private let nodeDirectory: String?
 
-    /// Where other workers find this one.
+    /// The address at which other workers reach this one.
     private let host: String
     private let runtime: RuntimeConfiguration
     private let onEnd: @Sendable (String) -> Void
@@ -50,16 +51,22 @@ package final class ProgramSession: Sendable {
 
     private static let progressMilliseconds: Int64 = 250
 
-    /// A manager that says nothing for so long has given this worker up, and begins another.
+    /// The timeout for the manager.
+    ///
+    /// A manager that is silent for this long has abandoned this worker and starts another.
     private static let silenceLimit = Duration.seconds(8)
 
+    /// Creates a session.
+    ///
     /// - Parameters:
-    ///   - stateDirectory: Where checkpoints lie.
-    ///   - nodeDirectory: The data of the node that this process works for.
-    ///   - host: The address of this machine at which it takes connections of other workers.
+    ///   - stateDirectory: The directory in which checkpoints are stored.
+    ///   - nodeDirectory: The data directory of this worker's node.
+    ///   - host: The local address on which to accept connections from other workers.
     ///   - runtime: The connectors of this build.
-    ///   - echo: Receives each line that the program prints or logs.
-    ///   - onEnd: Is called at once, with the reason, when the manager is gone: nobody wants what still runs.
+    ///   - echo: A function that receives each line that the program prints or logs.
+    ///   - onEnd: A function that is called with the reason as soon as the manager is lost, which makes the remaining
+    ///     work
+    ///     obsolete.
     package init(
         stateDirectory: String,
         nodeDirectory: String? = nil,
@@ -79,7 +86,7 @@ package final class ProgramSession: Sendable {
 
     /// Serves the manager until the program has ended.
     ///
-    /// `security` is that of the node that this process works for.
+    /// `security` is the TLS configuration of this worker's node.
     package func run(manager: (host: String, port: Int), token: JobToken, life: Int, security: NodeTLS?) {
         let link = ProgramLink(
             manager: manager,
@@ -161,14 +168,16 @@ package final class ProgramSession: Sendable {
             host: self.host,
             machineCount: description.machineCount,
             security: security,
-            // A checkpoint that may not be is refused by the manager.
+            // The manager itself rejects a checkpoint that must not commit.
             mayCommit: { _ in true },
             keepsOutput: { false }
         )
         return options
     }
 
-    /// Returns when the checkpoint exists; one that was refused has ended this process before that.
+    /// Waits until the manager has committed the checkpoint.
+    ///
+    /// If the manager rejects it, this process exits instead.
     private func agree(_ stream: String, _ number: Int64, _ digest: UInt64) {
         let wakeup = Wakeup()
         self.state.withLock { $0.waiting[stream] = wakeup }
@@ -207,7 +216,7 @@ package final class ProgramSession: Sendable {
         // The manager must learn of a failure before the checkpoints that it causes.
         let hasFailure = self.report.hasFailure
         self.link.withLock { $0 }?.send(.progress(self.report.streams + self.report.failures))
-        // The others stop behind a last checkpoint, and all of them go on from there.
+        // The other streams stop after a final checkpoint, and all of them resume from there.
         if hasFailure { self.state.withLock { $0.program }?.cancel() }
     }
 }

@@ -4,7 +4,7 @@ internal import FluentSyntax
 internal import JobExecution
 internal import Synchronization
 
-/// A stream that takes its input to be in order of time, and is run again without that where a record shows that it isn't.
+/// A stream that assumes that its input is ordered by time, and reruns without that assumption if a record violates it.
 final class ReorderedStream: JobDriver {
     private struct State {
         var job: StreamJob
@@ -16,14 +16,16 @@ final class ReorderedStream: JobDriver {
     private let state: Mutex<State>
     let id: JobID
 
-    /// What summaries say of the second run.
+    /// The note in the summary of the second run.
     static let summaryNote =
         "the input isn't in order of time: it was read again, and windows were kept until all of it was read"
 
+    /// Creates the stream.
+    ///
     /// - Parameters:
-    ///   - first: Delivers nothing before it has read everything.
-    ///   - note: Takes what people should know.
-    ///   - makeAgain: Makes the run in which no record is late.
+    ///   - first: The first run, which delivers no output until it has read all input.
+    ///   - note: A function that receives messages for the user.
+    ///   - makeAgain: A function that creates the second run, in which no record is late.
     init(
         _ first: StreamJob,
         note: @escaping @Sendable (String) -> Void,

@@ -5,14 +5,16 @@ internal import Platform
 internal import Synchronization
 internal import WorkerService
 
-/// Workers that the manager of a program starts elsewhere for the program's streams and jobs.
+/// A launcher that asks a program's manager to start workers on other nodes for the program's streams and jobs.
 final class RequestedWorkers: WorkerLauncher {
     private struct State {
         var lastNumber: UInt64 = 0
         var onEnd: [UInt64: @Sendable (ProcessEnd) -> Void] = [:]
     }
 
-    /// Brings news to the manager; set before anything is launched.
+    /// A function that sends an event to the manager.
+    ///
+    /// It must be set before any worker is launched.
     let send = Mutex<@Sendable (ProgramNews) -> Void>({ _ in })
     private let state = Mutex(State())
 
@@ -41,13 +43,13 @@ final class RequestedWorkers: WorkerLauncher {
         let send = self.send.withLock { $0 }
         send(.request(number, worker, address, manager.token))
         return RequestedWorker {
-            // What would be told of its end may be the last that keeps a stream's sinks open.
+            // Drop the exit callback, because it may be the last reference that keeps a stream's sinks open.
             if !tellsAllEnds { self.state.withLock { _ = $0.onEnd.removeValue(forKey: number) } }
             send(.release(number))
         }
     }
 
-    /// One of them has ended.
+    /// Reports that a worker has exited.
     func end(_ number: UInt64, _ end: ProcessEnd) {
         let onEnd = self.state.withLock { $0.onEnd.removeValue(forKey: number) }
         onEnd?(end)
@@ -62,7 +64,8 @@ final class RequestedWorkers: WorkerLauncher {
     }
 }
 
-/// Workers of batch jobs, which remove what is left of their output only when nobody writes any more.
+/// A launcher for batch jobs that reports every worker's exit, because leftover output is removed only after all
+/// writers have stopped.
 private struct WaitedWorkers: WorkerLauncher {
     let requested: RequestedWorkers
 

@@ -6,7 +6,7 @@ internal import JobExecution
 internal import Platform
 internal import Synchronization
 
-/// A stream over several processes: it is begun again from its newest checkpoint when one of them is lost.
+/// A stream that runs in several processes, and restarts from its newest checkpoint if one of them is lost.
 final class RestartingStream: JobDriver {
     private struct State {
         var job: StreamJob
@@ -19,16 +19,20 @@ final class RestartingStream: JobDriver {
     private let wakeup = Wakeup()
     let id: JobID
 
-    /// Lives in a row that end without a checkpoint: whatever ends them would end the next one too.
+    /// The maximum number of consecutive runs that end without a checkpoint.
+    ///
+    /// Whatever ended them would end the next one too.
     private static let fruitlessLimit = 5
 
-    /// Between one life and the next that comes to nothing.
+    /// The pause before a restart that follows a run without progress.
     private static let pauseMilliseconds: Int64 = 500
 
+    /// Creates the stream.
+    ///
     /// - Parameters:
-    ///   - first: Its first life.
-    ///   - note: Takes what people should know.
-    ///   - make: Makes a later one, which goes on from the newest checkpoint.
+    ///   - first: The first incarnation.
+    ///   - note: A function that receives messages for the user.
+    ///   - make: A function that creates a later incarnation, which resumes from the newest checkpoint.
     init(
         _ first: StreamJob,
         note: @escaping @Sendable (String) -> Void,
@@ -47,7 +51,7 @@ final class RestartingStream: JobDriver {
             let job = self.state.withLock { $0.job }
             let summary = job.run()
             fruitlessCount = job.hasProgressed ? 0 : fruitlessCount + 1
-            // One that is stopped goes on, too: only then it can take its last checkpoint.
+            // A stream that is being stopped is restarted too, because only then can it take its final checkpoint.
             guard let loss = job.lossOfWorker, job.canBeginAgain else { return summary }
             guard fruitlessCount < Self.fruitlessLimit else {
                 self.note(

@@ -3,9 +3,10 @@ internal import Engine
 internal import FluentSyntax
 internal import JobPlan
 
-/// Reads what a job wrote, pair by pair: what `job:get-results` gives.
+/// A reader of a job's output, pair by pair, which implements `job:get-results`.
 ///
-/// Text comes back as `[key value]` with numbers where they look like numbers; JSON and CSV as they were written.
+/// Text is returned as `[key value]`, with fields that look like numbers converted to numbers. JSON and CSV are
+/// returned as they were written.
 final class ResultReader {
     private let source: any Source
     private let format: RecordFormat
@@ -65,7 +66,9 @@ final class ResultReader {
         return value
     }
 
-    /// - Returns: False at the end of the last part.
+    /// Reads the next block.
+    ///
+    /// Returns false at the end of the last part.
     private func fill() throws(ConnectorError) -> Bool {
         guard let reader = self.reader else {
             guard self.nextSplit < self.splits.count else { return false }
@@ -90,11 +93,13 @@ final class ResultReader {
         return unsafe Bytes(start: start, count: count)
     }
 
-    /// Nil where the arena is full.
+    /// Parses a line.
+    ///
+    /// Returns nil if the arena is full.
     private func value(of line: Bytes, in arena: inout Arena) -> Value? {
         switch self.format {
         case .json:
-            // What isn't JSON after all is given as it is.
+            // A line that is not valid JSON is returned as a string.
             return (try? JSONReader.read(line, in: &arena)) ?? arena.makeText(.string, copying: line)
         case .text:
             guard let tab = line.firstIndex(of: Self.tab, from: 0) else {
@@ -116,7 +121,7 @@ final class ResultReader {
     private static var tab: Bytes { unsafe Bytes(start: Self.tabBytes.utf8Start, count: 1) }
 
     private func scalar(_ text: Bytes, in arena: inout Arena) -> Value? {
-        // No number is written with a leading zero or a plus sign.
+        // Numbers are never written with a leading zero or a plus sign, so such text is a string.
         if text.count > 0, !text.hasCodePrefix {
             if let integer = NumberText.integer(of: text) { return Value(integer) }
             if LongInteger.isCanonical(text) { return arena.makeText(.longInteger, copying: text) }
@@ -131,7 +136,7 @@ final class ResultReader {
         return arena.makeText(.string, copying: self.scratch.bytes)
     }
 
-    /// Undoes what the text format does to tabs, line ends and backslashes.
+    /// Reverses the text format's escaping of tabs, newlines and backslashes.
     private func unescape(_ text: Bytes) {
         self.scratch.removeAll()
         var index = 0

@@ -11,11 +11,11 @@ internal import Synchronization
 protocol JobDriver: Sendable {
     var id: JobID { get }
 
-    /// Blocks until it has ended.
+    /// Runs the job and blocks until it has ended.
     func run() -> JobSummary
     func snapshot() -> JobSnapshot
 
-    /// Asks it to stop.
+    /// Requests that the job stop.
     func cancel()
 }
 
@@ -23,18 +23,20 @@ extension LocalJob: JobDriver {}
 extension DistributedJob: JobDriver {}
 extension StreamJob: JobDriver {}
 
-/// A job that a program submitted, on a thread of its own.
+/// A job that a program has submitted, running on its own thread.
 final class RunningJob: Sendable {
     let name: String
 
-    /// Where its results can be read; nil for a stream, whose results go on.
+    /// The definition through which the results can be read, or nil for a stream, which has no final results.
     let definition: JobDefinition?
     private let job: any JobDriver
     private let observer: any RunObserver
     private let held = Mutex<PinnedThreads?>(nil)
     private let result = Mutex<JobSummary?>(nil)
 
-    /// Starts it; `definition` is that of a batch job.
+    /// Starts the job.
+    ///
+    /// `definition` is set for a batch job.
     init(
         _ name: String,
         definition: JobDefinition?,
@@ -65,7 +67,7 @@ final class RunningJob: Sendable {
 
     func cancel() { self.job.cancel() }
 
-    /// Waits for the end.
+    /// Waits for the job to end.
     func wait() -> JobSummary {
         // The lock is held while waiting, so a second thread waits for the first.
         self.held.withLock { $0.take()?.join() }
@@ -75,7 +77,7 @@ final class RunningJob: Sendable {
         return summary
     }
 
-    /// Waits for the end, which must be a success.
+    /// Waits for the job to end, and throws unless it finished successfully.
     func succeed(at range: SourceRange) throws(EvaluationError) {
         let summary = self.wait()
         guard summary.state != .finished else { return }

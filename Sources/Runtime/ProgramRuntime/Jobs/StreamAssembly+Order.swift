@@ -3,25 +3,25 @@ internal import JobPlan
 internal import WorkerService
 
 extension StreamAssembly {
-    /// What is known of the order of times where all input is there and nobody says how late its records may be: results are those of all
-    /// records then, whatever their order.
+    /// Returns what may be assumed about the time order of a complete input for which no lateness is specified.
     ///
-    /// `mayBeginAgain`: Whether the stream may be begun again where a record shows that times aren't in order: nothing of it was
-    /// delivered or kept by then.
+    /// The results must then include all records, whatever their order. `mayBeginAgain` specifies whether the stream
+    /// can be
+    /// restarted if a record is out of order, which requires that nothing has been delivered or stored by then.
     ///
-    /// - Returns: Nil where records may be late, or nothing depends on time.
+    /// - Returns: Nil if records may be late or nothing depends on time.
     static func order(of plan: StreamPlan, _ sources: StreamSources, mayBeginAgain: Bool) -> TimeOrder? {
         let settings = plan.definition.settings
         let saysLateness = settings.outOfOrdernessBound != nil || settings.allowedLateness > 0 || settings.late != nil
         guard sources.areComplete, !saysLateness, plan.dependsOnTime else { return nil }
-        // Results before the end of a window are wanted at once, and may be delivered: they aren't the last.
+        // Early results are wanted immediately and may be delivered, because they are not final.
         let firesEarly = settings.trigger.earlyCount != nil || settings.trigger.earlyMilliseconds != nil
         return mayBeginAgain && !firesEarly ? .assumed : .unknown
     }
 }
 
 extension StreamPlan {
-    /// Whether results depend on how far event time has come, not only on records.
+    /// Whether the results depend on the progress of event time, and not only on the records.
     fileprivate var dependsOnTime: Bool {
         switch self.definition.window {
         case .tumbling, .clock, .sliding, .session: return true

@@ -4,11 +4,13 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WorkerService
 
-/// Makes what a stream is run with: the same in the process that manages it and in those that run some of its subtasks.
+/// A builder for the components of a stream.
+///
+/// It is used both by the managing process and by those that run some of the subtasks.
 struct StreamAssembly {
     let connectors: StoreConnectors
 
-    /// Milliseconds by which the records of a topic's partition may be out of order where nobody says.
+    /// The default out-of-orderness bound for the records of a topic's partition, in milliseconds.
     private static let unboundedDisorder: Int64 = 2_000
 
     /// Compiles the functions of a stream that reads these sources.
@@ -55,14 +57,16 @@ struct StreamAssembly {
         return StreamSources(parts)
     }
 
-    /// What functions of a batch job look up in; `processCount`: of those that share its memory.
+    /// Returns the lookup tables of a batch job.
+    ///
+    /// `processCount` is the number of processes that share its memory.
     func tables(of job: CompiledJob, processCount: Int) throws(EvaluationError) -> JobTables? {
         let tables = try self.tables(job.tables, warnings: job.warnings)
         guard !tables.isEmpty else { return nil }
         return JobTables(tables, bytesLimit: job.graph.memory.lookupBytes / Int64(max(processCount, 1)))
     }
 
-    /// What tables are read from.
+    /// Returns the sources from which the tables are read.
     func tables(_ calls: [ConnectorCall], warnings: DataWarnings? = nil) throws(EvaluationError) -> [TableSource] {
         var tables: [TableSource] = []
         for call in calls {

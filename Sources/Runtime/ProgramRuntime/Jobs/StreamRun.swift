@@ -10,7 +10,9 @@ internal import Storage
 internal import WorkerService
 
 extension ProgramContext {
-    /// Plans and compiles a stream; `number` is its position among the jobs that the program submits.
+    /// Plans and compiles a stream.
+    ///
+    /// `number` is its position among the jobs that the program submits.
     func makeDriver(
         _ stream: StreamDefinition,
         id: JobID,
@@ -22,7 +24,7 @@ extension ProgramContext {
             throw EvaluationError(.unsetParameter(name: unset.name), at: unset.range)
         }
         if self.options.cluster != nil { try ProgramDefinition.stream(stream).checkHasNoPipe() }
-        // Made anew for each life of the stream, but what can't be made is known before it begins.
+        // Each incarnation creates its own endpoints, but creating them now reveals errors before the stream starts.
         let endpoints = try self.endpoints(of: stream)
         if stream.settings.time == nil, let timeless = endpoints.sources.parts.firstIndex(where: \.isBounded) {
             let call = stream.sources[timeless].call
@@ -52,7 +54,7 @@ extension ProgramContext {
         let compiled = try compile(order)
         if compiled.keepsKeys { self.removeLeftovers() }
         let distribution = try self.distribution(of: stream, compiled, limits: limits, at: range)
-        // What is odd about its files is told once, however often it begins.
+        // Report warnings about the stream's files only once, however often it restarts.
         let told = endpoints.noting(self.warn(of: stream))
         let first = try self.makeJob((id, number), stream, compiled, told, distribution, life: 1)
         if let distribution {
@@ -68,7 +70,8 @@ extension ProgramContext {
         }
     }
 
-    /// Whether a stream of this parallelism keeps nothing and runs in this process: it may be begun again from the beginning.
+    /// Returns whether a stream with this parallelism stores no state and runs in this process, so that it can be rerun
+    /// from the beginning.
     private func isAlone(_ parallelism: Int) -> Bool {
         let streaming = self.options.streaming
         return streaming.stateDirectory == nil && streaming.beginning == nil
@@ -79,7 +82,9 @@ extension ProgramContext {
         { [observer] in observer.log(.warning, "stream \(stream.name): \($0)") }
     }
 
-    /// One life of a stream: what goes on from the newest checkpoint where it isn't the first.
+    /// Creates one incarnation of a stream.
+    ///
+    /// Every incarnation after the first resumes from the newest checkpoint.
     private func makeJob(
         _ job: (id: JobID, number: Int),
         _ stream: StreamDefinition,
@@ -113,14 +118,16 @@ extension ProgramContext {
         )
     }
 
-    /// What goes on from a checkpoint keeps its parallelism where nobody says another, also on fewer machines: not everything
-    /// that a checkpoint may hold can be divided anew.
+    /// Returns the parallelism of a stream.
+    ///
+    /// A stream that resumes from a checkpoint keeps its parallelism unless another is specified, even on fewer
+    /// machines, because not all checkpointed state can be repartitioned.
     private func parallelism(of stream: StreamDefinition) throws(EvaluationError) -> Int {
         let standard = min(self.threadCount, CompiledStream.keyGroupCount)
         guard self.options.settings.parallelism == nil else { return standard }
         let options = try self.streamOptions(stream, resumes: self.options.streaming.resumes)
         var manifest: CheckpointManifest?
-        // What can't be read is reported by the run itself.
+        // The run itself reports an unreadable checkpoint.
         if options.resumes, let store = options.store, let newest = (try? store.list())?.numbers.last {
             manifest = try? store.manifest(newest)
         } else if let (store, number) = options.beginning {
@@ -129,7 +136,7 @@ extension ProgramContext {
         return manifest.map { min(max($0.parallelism, 1), CompiledStream.keyGroupCount) } ?? standard
     }
 
-    /// How a stream is spread over worker processes; nil where it runs in this one.
+    /// Returns the distribution of a stream over worker processes, or nil if it runs in this process.
     private func distribution(
         of stream: StreamDefinition,
         _ compiled: CompiledStream,
@@ -159,7 +166,8 @@ extension ProgramContext {
         )
     }
 
-    /// The checkpoint in a directory `…/checkpoint-N`, or the newest of those that lie in one of the stream's name.
+    /// Returns the checkpoint in a directory `…/checkpoint-N`, or else the newest one in the subdirectory named after
+    /// the stream.
     private static func checkpoint(
         _ path: String,
         of stream: String,
@@ -202,7 +210,7 @@ extension ProgramContext {
         options.checkpoints.alignmentTimeout = streaming.alignmentTimeout
         options.checkpoints.retainedCount = streaming.retainedCheckpoints
         options.resumes = resumes
-        // Whoever goes on from a checkpoint of its own may no longer find the savepoint.
+        // A stream that resumes from its own checkpoint ignores the savepoint, which may no longer exist.
         let hasOwn = resumes && (try? options.store?.list())?.numbers.isEmpty == false
         if let beginning = streaming.beginning, !hasOwn {
             options.beginning = try Self.checkpoint(beginning, of: stream.name, at: stream.range)

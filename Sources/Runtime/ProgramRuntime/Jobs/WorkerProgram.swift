@@ -11,16 +11,18 @@ internal import Platform
 internal import Storage
 package import WorkerService
 
-/// The way of a job from the process that runs its program to those that run its subtasks.
+/// The worker's side of a job that another process has submitted.
 ///
-/// It travels as source text and evaluated options; every worker checks and compiles it for itself.
+/// The job is sent as source text and evaluated options, and every worker checks and compiles it independently.
 package struct WorkerProgram: Sendable {
     private let connectors: StoreConnectors
     private let checking: any ConnectorChecking & Sendable
 
-    /// `checking`: As the program was checked before it was run.
+    /// Creates the worker's side.
     ///
-    /// `nodeDirectory` or else `parameters` tell where the store of the process that started this one is.
+    /// `checking` must be the checker that the program was originally checked with.
+    ///
+    /// `nodeDirectory`, or else `parameters`, locates the store of the parent process.
     package init(
         connectors: any ConnectorResolver,
         checking: any ConnectorChecking & Sendable,
@@ -32,7 +34,7 @@ package struct WorkerProgram: Sendable {
         self.checking = checking
     }
 
-    /// Makes the job or the stream that is described.
+    /// Creates the described job or stream.
     package func prepare(_ description: JobDescription) throws(WorkerRefusal) -> PreparedWork {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         guard let program = Frontend.check(source, connectors: self.checking).program else {
@@ -124,7 +126,7 @@ package struct WorkerProgram: Sendable {
             limits: MachineLimits(description)
         )
         let tables = try assembly.tables(stream.tables)
-        // Those that were killed before had no chance to remove what they kept on disk.
+        // Workers that were killed earlier could not remove their files.
         if stream.keepsKeys { LocalScratchSpace().removeLeftovers(in: description.spillDirectory) }
         return PreparedStream(
             stream: stream,
@@ -137,14 +139,16 @@ package struct WorkerProgram: Sendable {
     }
 }
 
-/// A sink of the job's manager, as a worker has it.
+/// A worker's handle to a sink of the job's manager.
 private struct JoinedSink {
     let sink: any Sink
 
-    /// Whether only the manager can write there.
+    /// Whether only the manager can write to the sink.
     let isElsewhere: Bool
 
-    /// `ticket`: Nil where nobody but the manager can write to it in any case.
+    /// Creates the handle.
+    ///
+    /// `ticket` is nil if only the manager can ever write to the sink.
     init(
         _ call: ConnectorCall,
         by ticket: String?,

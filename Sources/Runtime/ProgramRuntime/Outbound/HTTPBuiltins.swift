@@ -8,12 +8,12 @@ internal import Platform
 internal import Synchronization
 internal import Telemetry
 
-/// Handles `http-get`, `http-post` and `http-request` at the top level.
+/// The handler for `http-get`, `http-post` and `http-request` at the top level.
 struct HTTPBuiltins {
     let context: ProgramContext
     let journal: CallJournal
 
-    /// The time at which the enclosing `with-circuit-breaker` times out; `Int64.max` outside of one.
+    /// The time at which the enclosing `with-circuit-breaker` times out, or `Int64.max` if there is none.
     let deadline: Int64
 
     /// The interval at which a waiting program checks whether it was cancelled.

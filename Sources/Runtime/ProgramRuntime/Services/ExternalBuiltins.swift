@@ -6,25 +6,29 @@ internal import HTTPCalls
 internal import HTTPCore
 internal import Platform
 
-/// Evaluates, for a waiting task or clause, the builtins that belong to other components.
+/// The handler that evaluates the builtins of other components for a waiting task or clause.
 package struct ExternalBuiltins: Sendable {
-    /// Nil for a cluster of one.
+    /// A function that fetches the cluster status, or nil for a cluster of one.
     private let status: (@Sendable (@escaping @Sendable (NodeStatus) -> Void) -> Void)?
 
     /// Whether HTTP calls obey the allow-list of a node.
     private let isRestricted: Bool
 
-    /// The arguments of a call are at most as large as a message, but decoded values take more room.
+    /// The memory limit for decoded arguments.
+    ///
+    /// The encoded arguments are at most as large as a message, but decoded values take more memory.
     private static let argumentBytesLimit = 64 << 20
 
     init() { (self.status, self.isRestricted) = (nil, false) }
 
-    /// Uses a node of this process.
+    /// Creates a handler that uses a node in this process.
     package init(node: ClusterNode) {
         self.status = { give in node.post { give($0.status) } }
         self.isRestricted = true
     }
 
+    /// Performs a builtin asynchronously.
+    ///
     /// `arguments` is an encoded list.
     @Sendable package func perform(
         _ builtin: Builtin,

@@ -7,16 +7,16 @@ internal import ServingCore
 internal import ServingService
 internal import Synchronization
 
-/// The services of a running program, as its top level sees them.
+/// The interface of a running program's top level to its services.
 ///
 /// Isolation: any thread.
 final class ProgramServing: Sendable {
     private struct State {
-        /// The host of a program that has no node; nil until it is needed.
+        /// The host of a program that has no node, or nil until it is needed.
         var ownHost: ServiceHost?
         var services: ProgramServices?
 
-        /// The job that runs the program's actors; 0 if there is none.
+        /// The job that runs the program's actors, or 0 if there is none.
         var job: UInt64 = 0
 
         /// The services whose start has been reported.
@@ -25,7 +25,7 @@ final class ProgramServing: Sendable {
 
     private let state = Mutex(State())
 
-    /// The service of the node that the program runs on or has joined; nil if there is none.
+    /// Returns the service of the node that the program runs on or has joined, or nil if there is none.
     func node(in context: ProgramContext) -> ServingNodeService? {
         context.membership.serving ?? context.options.serving
     }

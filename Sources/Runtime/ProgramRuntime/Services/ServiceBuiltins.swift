@@ -5,7 +5,7 @@ internal import ServingService
 internal import Synchronization
 internal import Telemetry
 
-/// Handles the builtins of services at the top level: calls, health checks and circuit breakers.
+/// The handler for the service builtins at the top level: calls, health checks and circuit breakers.
 struct ServiceBuiltins {
     private let context: ProgramContext
     private let journal: CallJournal
@@ -16,7 +16,7 @@ struct ServiceBuiltins {
 
     init(context: ProgramContext, journal: CallJournal) { (self.context, self.journal) = (context, journal) }
 
-    /// The time at which the enclosing `with-circuit-breaker` times out; `Int64.max` outside of one.
+    /// The time at which the enclosing `with-circuit-breaker` times out, or `Int64.max` if there is none.
     var deadline: Int64 { self.caller.deadline }
 
     mutating func perform(

@@ -11,22 +11,23 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// Runs a batch job again and again on simulated workers, and holds what it writes against an undisturbed run.
+/// A simulation that runs a batch job repeatedly on simulated workers and compares its output with that of a fault-free
+/// run.
 ///
-/// It reads its real input, and writes nothing.
+/// It reads the job's real input and writes no output.
 package struct JobSimulation {
     package enum Problem: Error, Sendable {
-        /// The undisturbed run failed: for this reason, as people read it.
+        /// The fault-free run failed, with this human-readable reason.
         case undisturbed(String)
         case environment(String)
     }
 
-    /// One run.
+    /// The result of one run.
     package struct Trial: Sendable {
         package let seed: UInt64
         package let outcome: SimulatedJob.Outcome
 
-        /// From what the undisturbed run wrote, and for dead letters.
+        /// The difference from the output and dead letters of the fault-free run.
         package let difference: ResultDifference
     }
 
@@ -46,9 +47,9 @@ package struct JobSimulation {
         self.context = context
     }
 
-    /// What the job writes when nothing happens to it, line by line, sorted; dead letters behind the output.
+    /// Returns the sorted output lines of a fault-free run, followed by its dead letters.
     ///
-    /// It is the same each time: a seed then has the same verdict each time.
+    /// The result is deterministic, so a seed always gives the same verdict.
     package func undisturbedLines() throws(Problem) -> [String] {
         var settings = SimulatedJob.Settings()
         settings.workerCount = 1
@@ -58,13 +59,13 @@ package struct JobSimulation {
         return lines
     }
 
-    /// Runs the job as a seed has it.
+    /// Runs the job with the faults that a seed determines.
     ///
     /// - Parameters:
-    ///   - settings: What happens.
-    ///   - expected: What ``undisturbedLines()`` gave.
-    /// - Returns: How it went.
-    /// - Throws: There is no room for what workers store.
+    ///   - settings: The seed and the fault settings.
+    ///   - expected: The result of ``undisturbedLines()``.
+    /// - Returns: The result of the run.
+    /// - Throws: An error if the workers' scratch directory cannot be created.
     package func run(_ settings: SimulatedJob.Settings, expecting expected: [String]) throws(Problem) -> Trial {
         let (outcome, lines) = try self.run(settings)
         return Trial(seed: settings.seed, outcome: outcome, difference: ResultDifference(expected, lines))
@@ -105,7 +106,7 @@ package struct JobSimulation {
         return (outcome, outcome.summary.state == .finished ? endpoints.lines : [])
     }
 
-    /// What the job reads, and sinks in memory for what it writes.
+    /// Returns the job's real input with in-memory sinks for its output.
     private func keeping() -> KeptEndpoints {
         let output = KeptSink(insteadOf: self.endpoints.sink.summary)
         let deadLetters = self.endpoints.deadLetters.map { KeptSink(insteadOf: $0.summary) }
@@ -132,7 +133,7 @@ private struct KeptEndpoints {
     var lines: [String] { self.output.lines + (self.deadLetters?.lines ?? []) }
 }
 
-/// Cuts an input into so many pieces that several workers have something to read, however little there is.
+/// A source that divides its input into enough splits for several workers, however small the input is.
 private struct SplitSource: Source {
     private let source: any Source
 

@@ -5,33 +5,33 @@ package import FluentSyntax
 internal import JobsCore
 internal import JobExecution
 
-/// Runs a program with actors again and again on simulated hosts, each time in another order.
+/// A simulation that runs a program with actors repeatedly on simulated hosts, each time in a different order.
 package struct ProgramSimulation: Sendable {
-    /// A schedule under which something goes wrong, as short as it was found.
+    /// A failing schedule, shrunk as far as possible.
     package struct Finding: Sendable {
         package let failure: SimulatedActors.Failure
 
-        /// What has it happen again; nil where it happens without any disturbance.
+        /// The seed that reproduces the failure, or nil if it occurs without injected faults.
         package let seed: UInt64?
         package let story: [ActorStory.Event]
     }
 
-    /// What came of a search.
+    /// The result of a search.
     package struct Search: Sendable {
-        /// Nil where all is well.
+        /// The failure that was found, or nil if there was none.
         package var finding: Finding?
 
-        /// Schedules that were tried.
+        /// The number of schedules that were tried.
         package var runCount = 0
 
-        /// Those that were ended, as the program might go on for ever.
+        /// The number of runs that were cut short because the program might run forever.
         package var cutCount = 0
 
-        /// Those in which a message failed, and why the first one did.
+        /// The number of runs in which a message failed, and the reason for the first failure.
         package var refusalCount = 0
         package var refusal: String?
 
-        /// Whether a message failed in every run, so that the runs may not have reached what the invariants are about.
+        /// Whether a message failed in every run, in which case the runs may not have exercised the invariants.
         package var failsEveryRun: Bool { self.refusalCount > 0 && self.refusalCount == self.runCount }
     }
 
@@ -43,7 +43,9 @@ package struct ProgramSimulation: Sendable {
         let story: [ActorStory.Event]
     }
 
-    /// Runs that are spent on making a schedule short; fewer where each takes as long as may be.
+    /// The maximum number of runs for shrinking a schedule.
+    ///
+    /// It is lower for infinite loops, in which each run reaches the step limit.
     private static let shorteningLimit = 500
     private static let endlessShorteningLimit = 20
 
@@ -60,11 +62,11 @@ package struct ProgramSimulation: Sendable {
     /// Tries schedules until one fails.
     ///
     /// - Parameters:
-    ///   - seeds: A schedule for each; they are tried in their order, and before them one in which nothing disturbs.
-    ///   - cutLimit: So many runs are enough that had to be ended.
-    ///   - losesMemory: Whether the node of the actors that aren't durable is lost at some time.
-    /// - Returns: What was found, and how many schedules that took.
-    /// - Throws: The program can't be simulated.
+    ///   - seeds: The seeds of the schedules, which are tried in order after one fault-free schedule.
+    ///   - cutLimit: The number of runs cut short after which the search stops.
+    ///   - losesMemory: Whether the node with the transient actors is lost at some point.
+    /// - Returns: The finding, if any, and the number of schedules that were tried.
+    /// - Throws: An error if the program cannot be simulated.
     package func search(
         _ seeds: some Sequence<UInt64>,
         cutLimit: Int = .max,
@@ -130,7 +132,7 @@ extension ProgramSimulation.Search {
 extension SimulatedActors.Failure {
     fileprivate var isEndless: Bool { if case .endless = self { true } else { false } }
 
-    /// Whether the same went wrong, be it with other values.
+    /// Returns whether two failures are the same, apart from the values involved.
     fileprivate func isLike(_ other: SimulatedActors.Failure) -> Bool {
         switch (self, other) {
         case (.broken(let invariant, _), .broken(let otherInvariant, _)): invariant == otherInvariant
@@ -141,7 +143,7 @@ extension SimulatedActors.Failure {
     }
 }
 
-/// Makes what the program prints a part of the story.
+/// An observer that adds the program's output to the simulation's event history.
 private final class StoryObserver: RunObserver {
     private let data: SimulatedDataLog
 
@@ -154,14 +156,14 @@ private final class StoryObserver: RunObserver {
 }
 
 extension Program {
-    /// The jobs that it defines.
+    /// The names of the jobs that the program defines.
     package var jobNames: [String] {
         self.forms.compactMap { form in
             if case .defineJob(let job) = form.kind { job.name } else { nil }
         }
     }
 
-    /// Where the conditions of its invariants are written, by the names of these.
+    /// The source range of each invariant's condition, by invariant name.
     package var invariantRanges: [String: SourceRange] {
         var ranges: [String: SourceRange] = [:]
         for form in self.forms {
@@ -174,7 +176,7 @@ extension Program {
         return ranges
     }
 
-    /// Whether it defines actors.
+    /// Whether the program defines actors.
     package var hasActors: Bool {
         self.forms.contains { form in
             if case .define(_, let value) = form.kind, case .builtin(.distributedActor, _) = value.kind {

@@ -1,13 +1,13 @@
-/// In what one result of a job differs from another, whatever order they are in.
+/// The difference between two results of a job, ignoring the order of lines.
 package struct ResultDifference: Hashable, Sendable {
-    /// Lines that only the first has, and only the second, sorted; the most that are kept.
+    /// The sorted lines that occur only in the first result, and only in the second, up to a limit.
     package private(set) var missing: [String] = []
     package private(set) var surplus: [String] = []
 
-    /// How many there are in all.
+    /// The total number of differing lines.
     package private(set) var count = 0
 
-    /// Whether they differ in nothing but the last digits of numbers: sums of another order are rounded in another way.
+    /// Whether the results differ only in the last digits of numbers, as sums do if they are added in another order.
     package private(set) var isRounding = false
 
     package var isEmpty: Bool { self.count == 0 }
@@ -15,7 +15,7 @@ package struct ResultDifference: Hashable, Sendable {
     private static let keptCount = 1_000
     private static let tolerance = 1e-9
 
-    /// Both are sorted.
+    /// Compares two results, which must both be sorted.
     package init(_ expected: [String], _ found: [String]) {
         var (left, right) = (expected.startIndex, found.startIndex)
         while left < expected.endIndex || right < found.endIndex {
@@ -41,13 +41,13 @@ package struct ResultDifference: Hashable, Sendable {
         if self[keyPath: lines].count < Self.keptCount { self[keyPath: lines].append(line) }
     }
 
-    /// Whether two lines have the same text around numbers that are equal to nine digits.
+    /// Returns whether two lines are equal if their numbers are compared to nine digits.
     static func areAlmostEqual(_ left: String, _ right: String) -> Bool {
         let (left, right) = (self.words(of: left), self.words(of: right))
         return left.count == right.count
             && zip(left, right).allSatisfy { left, right in
                 if left == right { return true }
-                // Integers aren't rounded: those that differ are other ones, such as times and ids.
+                // Integers, such as times and IDs, are not rounded and must match exactly.
                 guard (left + right).contains(where: { ".e".contains($0) }), let first = Double(left),
                     let second = Double(right)
                 else { return false }
@@ -55,7 +55,7 @@ package struct ResultDifference: Hashable, Sendable {
             }
     }
 
-    /// Numbers, and what stands between them.
+    /// Splits a line into numbers and the text between them.
     private static func words(of line: String) -> [Substring] {
         var words: [Substring] = []
         var rest = line[...]

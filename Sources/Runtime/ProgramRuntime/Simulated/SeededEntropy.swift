@@ -2,7 +2,7 @@ internal import CoreTypes
 internal import Environment
 internal import Synchronization
 
-/// Numbers that a seed decides.
+/// A deterministic source of random numbers that is derived from a seed.
 final class SeededEntropy: Entropy {
     private let random: Mutex<SplitMix64>
 

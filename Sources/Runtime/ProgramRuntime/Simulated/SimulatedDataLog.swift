@@ -9,7 +9,9 @@ internal import Environment
 package import Platform
 internal import Synchronization
 
-/// The exact data of a program whose actors are simulated: before it reads or writes, others do what a schedule has them do.
+/// The transactional store of a program whose actors are simulated.
+///
+/// Before each read or write, the actors take the steps that the schedule specifies.
 ///
 /// Isolation: the thread of the program, which never sleeps.
 package final class SimulatedDataLog: DataLog, WallClock {
@@ -26,7 +28,7 @@ package final class SimulatedDataLog: DataLog, WallClock {
         self.state = Mutex(State(actors: SimulatedActors(schedule, tellsStory: tellsStory)))
     }
 
-    /// Whether the run was ended, as it might go on for ever.
+    /// Whether the run was cut short because it might continue forever.
     var isCut: Bool { self.state.withLock { $0.actors.isCut } }
     var isOver: Bool { self.state.withLock { $0.actors.isOver } }
     var failure: SimulatedActors.Failure? { self.state.withLock { $0.actors.failure } }
@@ -46,7 +48,7 @@ package final class SimulatedDataLog: DataLog, WallClock {
 
     func note(_ text: String) { self.state.withLock { $0.actors.note(text) } }
 
-    /// Lets all actors come to their end.
+    /// Runs all actors to completion.
     func finish() { self.state.withLock { $0.actors.finish() } }
 
     // MARK: Data log
@@ -54,7 +56,7 @@ package final class SimulatedDataLog: DataLog, WallClock {
     package func commit(_ requests: [DataRequest]) {
         for request in requests {
             let outcome = self.state.withLock { state in
-                // Nobody sees when an answer that was taken goes.
+                // The removal of a consumed reply is not observable, so there is no need to schedule actors before it.
                 if !request.transaction.onlyForgets { state.actors.letOthersAct() }
                 return state.actors.commit(request.transaction)
             }
@@ -104,7 +106,9 @@ package final class SimulatedDataLog: DataLog, WallClock {
 
     package var now: Duration { .milliseconds(self.millisecondsSince1970) }
 
-    /// Lets somebody else do something; where nobody can, the program waits for what never comes.
+    /// Lets the actors take a step.
+    ///
+    /// If none can, the program is waiting for something that will never happen, and the run fails.
     package func wait(for news: Wakeup, milliseconds: Int64) {
         self.state.withLock { state in
             let progress = state.actors.advance(isProgramWaiting: true)
@@ -115,7 +119,7 @@ package final class SimulatedDataLog: DataLog, WallClock {
 }
 
 extension DataTransaction {
-    /// Whether it does nothing but to remove answers that somebody has taken.
+    /// Whether the transaction only removes replies that have been consumed.
     fileprivate var onlyForgets: Bool {
         self.operations.allSatisfy { operation in
             if case .remove(let key) = operation { key.space == ActorQuestion.space } else { false }

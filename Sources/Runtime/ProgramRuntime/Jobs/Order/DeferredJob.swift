@@ -34,7 +34,9 @@ struct JobPrerequisites: Sendable {
     }
 }
 
-/// A job that starts after its prerequisites; its input is not listed before then.
+/// A job that starts after its prerequisites.
+///
+/// Its input is not listed before then.
 final class DeferredJob: JobDriver {
     private struct State {
         var driver: (any JobDriver)?
@@ -47,7 +49,9 @@ final class DeferredJob: JobDriver {
     private let prerequisites: JobPrerequisites
     private let source: SourceFile
 
-    /// Released after its use, because it refers to the program that owns this job.
+    /// A function that creates the job.
+    ///
+    /// It is released after use, because it refers to the program that owns this job.
     private let make: Mutex<(@Sendable () throws(EvaluationError) -> any JobDriver)?>
     private let state = Mutex(State())
 

@@ -34,7 +34,7 @@ extension ProgramContext {
         among earlier: [RunningJob],
         at range: SourceRange
     ) throws(EvaluationError) -> any JobDriver {
-        // A cluster assigns the job's id and starts it at once, so the submission itself has to wait.
+        // A cluster assigns the job's ID and starts it immediately, so the submission itself has to wait.
         if self.options.submitsJobs {
             try self.wait(for: prerequisites, before: definition.name, at: range)
             return try self.submit(definition, at: range)

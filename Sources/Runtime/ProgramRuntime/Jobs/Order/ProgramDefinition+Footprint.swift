@@ -5,7 +5,9 @@ internal import JobsCore
 internal import PathCalls
 
 extension ProgramDefinition {
-    /// What the job reads and writes; `stopsWhenIdle` says whether streams end when their input is silent.
+    /// Returns the data that the job reads and writes.
+    ///
+    /// `stopsWhenIdle` specifies whether streams end when their input is idle.
     func footprint(stopsWhenIdle: Bool) -> JobFootprint {
         var footprint = JobFootprint()
         footprint.outputs = self.sinks.compactMap(\.footprintOutput)

@@ -9,7 +9,8 @@ final class SubmittedJobs: Sendable {
         var jobs: [RunningJob] = []
         var order = JobOrder()
 
-        /// The results of ``JobOrder/upstream(of:)`` since the last change, because streams ask at every tick.
+        /// A cache of the results of ``JobOrder/upstream(of:)`` since the last change, because streams query them on
+        /// every tick.
         var upstream: [Int: [Int]] = [:]
     }
 
@@ -35,7 +36,7 @@ final class SubmittedJobs: Sendable {
         }
     }
 
-    /// Whether a job that feeds the stream with this number has not ended.
+    /// Returns whether a job that feeds the stream with this number is still running.
     func hasUpstream(_ number: Int) -> Bool {
         self.state.withLock { state in
             let upstream = state.upstream[number] ?? state.order.upstream(of: number)

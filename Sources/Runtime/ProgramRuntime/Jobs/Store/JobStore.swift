@@ -7,7 +7,7 @@ internal import Platform
 internal import Synchronization
 internal import WorkerService
 
-/// The transactional store as the jobs of one program, or of one worker process, use it.
+/// The transactional store as used by the jobs of one program or one worker process.
 ///
 /// Isolation: any thread.
 final class JobStore: Sendable {
@@ -20,7 +20,9 @@ final class JobStore: Sendable {
     private let open: @Sendable () throws -> any DataLog
     private let state = Mutex(State())
 
-    /// `open` is called when a job first needs the store.
+    /// Creates the store.
+    ///
+    /// `open` is called when a job first needs it.
     init(open: @escaping @Sendable () throws -> any DataLog) { self.open = open }
 
     /// Returns a client whose requests are retried for the timeout of a map or a queue.
@@ -69,7 +71,7 @@ final class JobStore: Sendable {
     }
 }
 
-/// Lets the worker processes that this process starts use its store.
+/// A relay that gives this process's child workers access to its store.
 package final class StoreRelay: Sendable {
     private let listener: ParentListener
 
@@ -89,7 +91,7 @@ package final class StoreRelay: Sendable {
         }
     }
 
-    /// Tells the workers of a node where the relay is.
+    /// Writes the relay's address to the node's directory, where the node's workers read it.
     package func publish(inNodeDirectory directory: String) throws {
         try WholeFile.write(Array(self.address.text.utf8), to: "\(directory)/\(Self.fileName)")
     }
@@ -119,7 +121,9 @@ package final class StoreRelay: Sendable {
 }
 
 extension ConnectorError {
-    /// `attempt` is what failed, such as `write to map totals`.
+    /// Converts a store failure.
+    ///
+    /// `attempt` describes what failed, such as `write to map totals`.
     init(_ failure: StoreFailure, _ attempt: String) {
         let retry: Retry = failure.isTransient ? .after(.seconds(1)) : .never
         self.init(.external, retry: retry, "can't \(attempt): \(failure.message)")

@@ -51,7 +51,7 @@ final class MapFollower: Sendable {
             thread = try PinnedThreads(count: 1, name: "weir-lookup", isPinned: false) { [stop, wakeup] _ in
                 while !stop.isRaised {
                     wakeup.wait(milliseconds: Self.pollMilliseconds)
-                    // A failure empties the cache, so the next lookup asks the store and reports it.
+                    // A failure empties the cache, so the next lookup queries the store and reports the error.
                     try? map.refresh()
                 }
             }
@@ -65,17 +65,19 @@ final class MapFollower: Sendable {
     }
 }
 
-/// What `lookup` reads in one job: it sees all changes that committed before its first call.
+/// The table that `lookup` reads in one job.
+///
+/// It sees all changes that committed before its first call.
 final class MapLookup: LiveTable {
     private let store: JobStore
     private let name: String
 
-    /// Nil if the value is not a strong map.
+    /// The map's cache, or nil if the value is not a strongly consistent map.
     private let follower: MapFollower?
     private let map = Mutex<FollowedMap?>(nil)
     let changes: ChangeCounter
 
-    /// `call` is any distributed value that the job's functions refer to.
+    /// Creates the table for `call`, which may be any distributed value that the job's functions refer to.
     init(_ call: ConnectorCall, limitBytes: Int64, in store: JobStore) {
         let isStrongMap = call.name == StoreConnector.map.rawValue && !call.isEventualMap
         let reference = isStrongMap ? try? DataReference(.map, call) : nil

@@ -9,7 +9,7 @@ internal import JobPlan
 internal import Platform
 internal import Synchronization
 
-/// Finds the actors that the name of a type stands for.
+/// A resolver that finds the actors for a type name.
 struct SinkActors: Sendable {
     /// The mailboxes of one type.
     struct Mailboxes: Sendable {
@@ -24,7 +24,9 @@ struct SinkActors: Sendable {
     /// Whether no other program shares the store.
     private let isAlone: Bool
 
-    /// A cluster may start a stream a moment before it publishes the actors.
+    /// The maximum number of attempts to find a type.
+    ///
+    /// A cluster may start a stream shortly before it publishes the actors.
     private static let attemptLimit = 50
     private static let pauseMilliseconds: Int64 = 200
 
@@ -129,12 +131,16 @@ final class SinkTarget: Sendable {
         return key
     }
 
-    /// Removes a private marker; one that stays behind is only a few bytes.
+    /// Removes a private marker.
+    ///
+    /// A failure is ignored, because a leftover marker takes only a few bytes.
     func removeMarker(_ key: DataKey) {
         _ = try? self.store.client(timeoutMilliseconds: 0).commit(DataTransaction(operations: [.remove(key)]))
     }
 
-    /// Returns where records go; the first call may wait for the store.
+    /// Returns the routing of records.
+    ///
+    /// The first call may wait for the store.
     func routing() throws(StoreFailure) -> RecordRouting {
         try self.resolved.withLock { known throws(StoreFailure) in
             if let known { return known }
@@ -167,12 +173,14 @@ final class SinkTarget: Sendable {
     }
 }
 
-/// Turns the records of a job into operations of the store.
+/// The mapping from a job's records to operations on the store.
 enum RecordRouting: Sendable {
     case entries(space: String)
     case items(DataKey)
 
-    /// The key is that of the type's only actor, and the prefix of the keys of a keyed type.
+    /// Messages to actors.
+    ///
+    /// The key is that of a singleton, or the key prefix of a keyed type.
     case messages(DataKey, isKeyed: Bool, Envelope)
 
     /// Checks the lengths of an encoded key and value; a record without a key has a key of length 0.

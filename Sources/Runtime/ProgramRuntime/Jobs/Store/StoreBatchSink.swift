@@ -6,7 +6,7 @@ internal import Synchronization
 
 /// A map, a queue or an actor type as the sink of a batch job.
 ///
-/// Parts wait on the local disk, and nothing reaches the store before the job commits.
+/// Parts are staged on the local disk, and nothing reaches the store before the job commits.
 ///
 /// Isolation: any thread.
 final class StoreBatchSink: Sink {
@@ -18,7 +18,7 @@ final class StoreBatchSink: Sink {
 
     private let target: SinkTarget
 
-    /// The marker that all runs of a cluster's job share; nil if the job is never repeated.
+    /// The marker that all runs of a cluster job share, or nil if the job is never repeated.
     private let sharedMarker: (key: DataKey, epoch: UInt64)?
     private let spill: (any SpillStore)?
     private let session = Mutex<Session?>(nil)
@@ -34,7 +34,7 @@ final class StoreBatchSink: Sink {
 
     var summary: String { self.target.summary }
 
-    /// Takes the marker now, so that a run that stalls before its commit finds itself fenced.
+    /// Claims the marker now, so that a run that stalls before its commit is fenced off.
     func prepare() throws(ConnectorError) {
         try self.target.writing { () throws(StoreFailure) in
             _ = try self.target.routing()
@@ -73,14 +73,16 @@ final class StoreBatchSink: Sink {
         self.abort()
     }
 
-    /// Transactions that have committed cannot be taken back.
+    /// Discards the staged parts.
+    ///
+    /// Transactions that have already committed cannot be rolled back.
     func abort() {
         self.runs.withLock { $0 = [:] }
         guard let session = self.session.withLock({ $0.take() }), self.sharedMarker == nil else { return }
         self.target.removeMarker(session.marker)
     }
 
-    /// Writes the frames of one partition to disk, and checks them.
+    /// A writer that validates the frames of one partition and writes them to disk.
     private final class PartWriter: SinkWriter {
         private let sink: StoreBatchSink
         private let spill: any SpillStore
@@ -116,9 +118,10 @@ final class StoreBatchSink: Sink {
             self.byteCount += Int64(bytes.count)
         }
 
-        /// A record that the store would refuse must fail the job before any other is written.
+        /// Validates frames, because a record that the store would reject must fail the job before any record is
+        /// written.
         ///
-        /// The parts that worker processes relay are cut at any byte.
+        /// The parts that worker processes relay may be split at any byte.
         private func check(_ bytes: UnsafeRawBufferPointer) throws(StoreFailure) {
             var offset = self.remainingBytes
             while offset < bytes.count {
@@ -149,7 +152,7 @@ final class StoreBatchSink: Sink {
     }
 }
 
-/// Reads the blocks of several runs in their order.
+/// A reader that returns the blocks of several spill runs in order.
 private final class RunChunks {
     private var runs: ArraySlice<any SpillRun>
     private var reader: (any SpillRunReader)?
@@ -170,7 +173,7 @@ private final class RunChunks {
     }
 }
 
-/// Turns chunks of bytes, which are cut anywhere, into the operations of their frames.
+/// A reader that parses frames from arbitrarily split chunks of bytes and returns their operations.
 private final class FrameReader {
     private let routing: RecordRouting
     private let chunks: () throws(StoreFailure) -> [UInt8]?

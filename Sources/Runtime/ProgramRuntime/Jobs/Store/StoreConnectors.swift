@@ -8,14 +8,16 @@ internal import JobsCore
 internal import Synchronization
 internal import WorkerService
 
-/// Adds maps, queues and actor types to the connectors of the binary.
+/// A resolver that adds maps, queues and actor types to the connectors of the binary.
 ///
 /// The jobs service sees them as ordinary connectors, so it does not depend on the store or on actors.
 struct StoreConnectors: ConnectorResolver {
     let base: any ConnectorResolver
     let store: JobStore
 
-    /// The following properties matter only in the process that coordinates a job.
+    /// The resolver for actor types.
+    ///
+    /// This and the following properties matter only in the process that coordinates a job.
     var actors: SinkActors?
     var spill: (any SpillStore)?
 
@@ -25,7 +27,7 @@ struct StoreConnectors: ConnectorResolver {
     /// Whether jobs run entirely in this process, so that their paths may name pipes.
     var readsPipes = false
 
-    /// The job of a cluster that evaluates the program, if another run may repeat its batch jobs.
+    /// The cluster job that evaluates the program, if another run may repeat its batch jobs.
     var repeatedJob: (job: UInt64, epoch: UInt64)?
 
     init(_ base: any ConnectorResolver, store: JobStore) {
@@ -87,7 +89,7 @@ struct StoreConnectors: ConnectorResolver {
         return SinkTarget(kind, call, in: self.store)
     }
 
-    /// Returns the table that stands for a distributed value in a job's functions.
+    /// Returns the table that represents a distributed value in a job's functions.
     func table(for call: ConnectorCall) -> TableSource {
         TableSource { [store] limitBytes in MapLookup(call, limitBytes: limitBytes, in: store) }
     }
@@ -106,7 +108,7 @@ extension ConnectorSettings {
 }
 
 extension ConnectorCall {
-    /// The settings of `(changes MAP)`, which include those of the map; nil for any other call.
+    /// The settings of `(changes MAP)`, which include those of the map, or nil for any other call.
     var changesSettings: ConnectorSettings? {
         guard self.name == StoreConnector.changes.rawValue, case .connector(let map)? = self.arguments.first else {
             return nil
@@ -127,7 +129,7 @@ extension ConnectorCall {
 }
 
 extension JobStore {
-    /// The store of a program: that of the cluster it has joined or runs on, or its own.
+    /// Creates the store of a program: that of the cluster that it has joined or runs on, or else its own.
     convenience init(_ storage: ProgramStorage, _ membership: ProgramMembership, _ options: RunOptions) {
         self.init { try membership.data ?? options.jobData ?? storage.open(joined: nil).log }
     }
@@ -154,7 +156,9 @@ extension ProgramContext {
         return connectors
     }
 
-    /// The parameters of worker processes, which tell those that this process starts where its store is.
+    /// Returns the parameters for worker processes.
+    ///
+    /// For child processes, they include the address of this process's store.
     func workerParameters(at range: SourceRange) throws(EvaluationError) -> [String: String] {
         var parameters = self.options.parameters
         guard self.options.cluster == nil, self.keepsData else { return parameters }

@@ -11,7 +11,9 @@ private struct FetchedPage: Sendable {
     var bytes: [UInt8] = []
     var records: [(position: Int64, end: Int)] = []
 
-    /// The store keeps no times, so a record has the time at which it was read.
+    /// The time at which the page was read.
+    ///
+    /// It serves as the records' timestamp, because the store keeps none.
     let time = SystemWallClock().millisecondsSince1970
 
     init(_ records: [CursorPage.Record]) {
@@ -26,12 +28,12 @@ private struct FetchedPage: Sendable {
     }
 }
 
-/// Reads ahead and acknowledges on a thread of its own, because a subtask must not wait for the store.
+/// A background thread that prefetches pages and sends acknowledgements, because a subtask must not wait for the store.
 private final class PageFetcher: Sendable {
     struct State {
         var pages: [FetchedPage] = []
 
-        /// The number of records that the store has after those pages, at least; nil before its first response.
+        /// A lower bound on the number of records in the store after these pages, or nil before the first response.
         var remainingCount: UInt64?
         var warning: String?
         var failure: StoreFailure?
@@ -47,11 +49,15 @@ private final class PageFetcher: Sendable {
 
     private static let pagesLimit = 2
 
-    /// The pause after an empty page doubles up to this.
+    /// The maximum pause after an empty page.
+    ///
+    /// The pause doubles until it reaches this value.
     private static let pauseMillisecondsLimit: Int64 = 50
     private static let retryMilliseconds: Int64 = 500
 
-    /// How long the last acknowledgement is retried; the next run repeats it.
+    /// The time for which the last acknowledgement is retried.
+    ///
+    /// If it fails, the next run repeats it.
     private static let closingTimeout = Duration.seconds(3)
 
     var hasGivenUp: Bool {
@@ -98,7 +104,7 @@ private final class PageFetcher: Sendable {
         }
     }
 
-    /// Returns whether the page had records.
+    /// Fetches a page, and returns whether it had records.
     private func fetch(
         _ cursor: any StoreCursor,
         after position: inout UInt64,
@@ -128,7 +134,7 @@ private final class PageFetcher: Sendable {
     }
 }
 
-/// Reads the one split of a ``StoreSource`` for a subtask.
+/// A subtask's reader for the single split of a ``StoreSource``.
 final class StoreReader: StreamReader {
     private let source: StoreSource
     private let wake: @Sendable () -> Void
@@ -212,7 +218,7 @@ final class StoreReader: StreamReader {
         fetcher.wakeup.signal()
     }
 
-    /// The numbers of items have gaps, so the end is the position plus the number of records that wait.
+    /// Returns the current position plus the number of waiting records, because item numbers have gaps.
     func endPosition(of split: Int) -> Int64? {
         let waiting = self.fetcher?.state.withLock { state in
             state.remainingCount.map { Int64(clamping: $0) + Int64(state.pages.reduce(0) { $0 + $1.records.count }) }

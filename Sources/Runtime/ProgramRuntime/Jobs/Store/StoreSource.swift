@@ -21,9 +21,11 @@ final class StoreSource: RetainingSource {
     private let hasCheckpoints: Bool
     private let splitName = Mutex<String?>(nil)
 
-    /// Ends the name of a split whose records are acknowledged as soon as they are read.
+    /// The suffix of the name of a split whose records are acknowledged as soon as they are read.
     private static let uncheckpointedSuffix = "!"
 
+    /// The position of the first record.
+    ///
     /// Items and changes are numbered from 1.
     private static let firstPosition: Int64 = 1
 

@@ -45,7 +45,7 @@ struct StoreStreamSink: ValidatingSink {
     }
 }
 
-/// Delivers the checkpoints of a stream.
+/// The delivery of a stream's checkpointed output to the store.
 private final class StoreDelivery: PartialDelivery {
     private let target: SinkTarget
     private let interruption: StopFlag
@@ -100,7 +100,7 @@ private final class StoreDelivery: PartialDelivery {
         return .delivered
     }
 
-    /// The store never forgets a marker.
+    /// Does nothing, because markers in the store never expire.
     func renew() throws(ConnectorError) {}
 
     func interrupt() { self.interruption.raise() }
@@ -108,9 +108,9 @@ private final class StoreDelivery: PartialDelivery {
     func close() {}
 }
 
-/// Writes the records of a stream without checkpoints as they come.
+/// A writer that stores records immediately, for a stream without checkpoints.
 ///
-/// It waits for the store, which slows the stream down to the store's speed. A marker of its own makes retries safe.
+/// It waits for the store, which limits the stream to the store's speed. A private marker makes retries safe.
 private final class DirectWriter: StreamWriter {
     private let target: SinkTarget
     private var open: (session: SinkSession, marker: DataKey)?
