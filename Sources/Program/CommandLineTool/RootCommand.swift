@@ -5,11 +5,12 @@ import Platform
 struct RootCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "weir",
-        abstract: "Runs data jobs that are written in FluentAI.",
+        abstract: "A dataflow engine for batch jobs, streams and actors.",
         discussion: """
-            A job is a small text file that says what is read, what happens to each record, how \
-            records with the same key are put together, and where the result goes. A first one, \
-            saved as count.fl, counts the words of some files:
+            Weir is a dataflow engine. Its programs are written in FluentAI, a Lisp. A job is a small text \
+            file that specifies the input, how each record is processed, how records with the same key are \
+            combined, and where the output goes. This example, saved as count.fl, counts the words in a \
+            set of files:
 
               (define-mapreduce word-count
                 :input (distributed-files "books/*.txt")
@@ -19,13 +20,13 @@ struct RootCommand: ParsableCommand {
 
             Then:
 
-              weir check count.fl     says what is wrong with it, without running it
-              weir run count.fl       runs it and shows where the output lies
+              weir check count.fl     reports errors in it without running it
+              weir run count.fl       runs it and shows where the output is stored
               weir explain count.fl   shows how it will be run, and why
-              weir fmt count.fl       lays the file out in the common form
+              weir fmt count.fl       formats the file in the standard style
 
-            Results go to standard output, everything else to standard error. Exit codes: 0 done, \
-            1 a job failed, 2 wrong usage or a program that doesn't check, 130 stopped with Ctrl-C.
+            Results go to standard output, and everything else to standard error. Exit codes: 0 success, \
+            1 a job failed, 2 invalid usage or an invalid program, 130 interrupted by Ctrl-C.
             """,
         version: "weir \(ToolVersion.current) (\(ToolVersion.commit))",
         subcommands: [

@@ -66,12 +66,15 @@ struct RunSession {
             }
             if self.style.showsWarnings, !file.warnings.diagnostics.isEmpty { self.console.note(file.warnings.text) }
             if self.style.showsWarnings, file.program.forms.isEmpty {
-                self.console.note("warning: nothing is run: \(file.source.name) has no forms")
+                self.console.note("warning: there is nothing to run: \(file.source.name) contains no forms")
             }
             if self.style.showsWarnings, file.program.hasStoredValues, options.data == nil,
                 options.streaming.stateDirectory == nil, !file.program.joinsCluster
             {
-                self.console.note("note: actors and exact data end with this process; --state DIR keeps them")
+                self.console.note(
+                    "note: actors and the transactional store are lost when this process exits; use --state DIR to "
+                        + "keep them"
+                )
             }
             return self.run(file, options: options, start: start)
         } catch {
@@ -137,8 +140,8 @@ struct RunSession {
 
     private static func refusal(of options: [String], in name: String) -> String {
         let pronoun = options.count == 1 ? "it" : "them"
-        return "can't use \(options.joined(separator: ", ")): only streams heed \(pronoun), and \(name) defines none; "
-            + "leave \(pronoun) out, or write define-streaming-job or define-stream-processor"
+        return "cannot use \(options.joined(separator: ", ")): only streams support \(pronoun), and \(name) defines no "
+            + "stream; remove \(pronoun), or use define-streaming-job or define-stream-processor"
     }
 
     private func refuse(_ problems: [String]) -> CommandStatus {

@@ -33,11 +33,11 @@ final class StopRequest: Sendable {
             return first == nil
         }
         guard isFirst else {
-            self.console.note("stopped at once; the next run removes what is half-written")
+            self.console.note("stopped immediately; the next run will remove any partial output")
             // `exit` would destroy state that other threads are still using.
             _exit(signal.exitCode)
         }
-        self.console.note("\(self.note()); once more ends at once")
+        self.console.note("\(self.note()); press Ctrl-C again to exit immediately")
         self.cancel()
     }
 }

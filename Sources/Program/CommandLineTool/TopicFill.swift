@@ -21,7 +21,7 @@ struct TopicFill: Hashable, Sendable {
     /// Parses `topic=file`.
     static func parse(_ text: String) throws -> TopicFill {
         let parts = text.split(separator: "=", maxSplits: 1)
-        guard parts.count == 2 else { throw ValidationError("write a topic and a file, as in clicks=events.jsonl") }
+        guard parts.count == 2 else { throw ValidationError("specify a topic and a file, as in clicks=events.jsonl") }
         return TopicFill(topic: String(parts[0]), path: String(parts[1]))
     }
 
@@ -36,7 +36,9 @@ struct TopicFill: Hashable, Sendable {
         do {
             let file = try LocalDisk().openFile(self.path)
             let size = try file.size
-            guard size <= DevelopmentRun.topicBytesLimit else { throw self.failure("it has \(Quantity.bytes(size))") }
+            guard size <= DevelopmentRun.topicBytesLimit else {
+                throw self.failure("its size is \(Quantity.bytes(size))")
+            }
             let block = OutputBlock()
             while bytes < size {
                 var chunk = [UInt8](repeating: 0, count: Self.chunkBytes)
@@ -55,7 +57,7 @@ struct TopicFill: Hashable, Sendable {
         } catch let error as ConnectorError {
             throw error
         } catch {
-            throw ConnectorError(.user, retry: .never, "can't fill topic \(self.topic) from '\(self.path)': \(error)")
+            throw ConnectorError(.user, retry: .never, "cannot fill topic \(self.topic) from '\(self.path)': \(error)")
         }
         try Self.wait(wakeup, "fill topic \(self.topic)") { () throws(ConnectorError) in try writer.flush() }
         return count
@@ -84,7 +86,7 @@ struct TopicFill: Hashable, Sendable {
             if try isDone() { return }
             wakeup.wait(milliseconds: self.patienceMilliseconds)
         }
-        throw ConnectorError(.internal, retry: .never, "can't \(attempt): it takes too long")
+        throw ConnectorError(.internal, retry: .never, "cannot \(attempt): timed out")
     }
 
     private func failure(_ reason: String) -> ConnectorError {
@@ -92,8 +94,8 @@ struct TopicFill: Hashable, Sendable {
         return ConnectorError(
             .user,
             retry: .never,
-            "can't fill topic \(self.topic) from '\(self.path)': \(reason), and the development broker keeps \(limit) a topic; "
-                + "give it a part of the file"
+            "cannot fill topic \(self.topic) from '\(self.path)': \(reason), and the development broker holds at most "
+                + "\(limit) per topic; use only part of the file"
         )
     }
 }

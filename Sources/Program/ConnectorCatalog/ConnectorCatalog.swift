@@ -21,7 +21,7 @@ package struct ConnectorCatalog: ConnectorResolver {
     package static func add(_ connectors: [any ConnectorFactory]) {
         let names = self.standard.names + connectors.flatMap(\.names)
         for (name, same) in Dictionary(grouping: names, by: { $0 }) {
-            precondition(same.count == 1, "two connectors are called \(name): rename one")
+            precondition(same.count == 1, "two connectors are named \(name); rename one of them")
         }
         self.added.withLock { $0 += connectors }
     }
@@ -71,7 +71,7 @@ package struct ConnectorCatalog: ConnectorResolver {
         for factory in try self.factories(of: call, as: "source") {
             if let source = try factory.makeSource(call) { return source }
         }
-        throw call.error("it is a sink, and can't be read")
+        throw call.error("it is a sink, and cannot be read")
     }
 
     /// Creates the sink that a program specifies.
@@ -81,7 +81,7 @@ package struct ConnectorCatalog: ConnectorResolver {
         for factory in try self.factories(of: call, as: "sink") {
             if let sink = try factory.makeSink(call) { return sink }
         }
-        throw call.error("it is a source, and can't be written")
+        throw call.error("it is a source, and cannot be written")
     }
 
     /// Creates the sink that a program specifies for a stream.
@@ -91,7 +91,7 @@ package struct ConnectorCatalog: ConnectorResolver {
         for factory in try self.factories(of: call, as: "sink") {
             if let sink = try factory.makeStreamSink(call) { return sink }
         }
-        throw call.error("no stream can write there")
+        throw call.error("this sink does not support streams")
     }
 
     private func factories(
@@ -102,7 +102,8 @@ package struct ConnectorCatalog: ConnectorResolver {
         guard matching.isEmpty else { return matching }
         let nearest = NearestName.of(call.name, among: self.names).map { "; did you mean (\($0) …)?" } ?? "."
         let list = self.names.joined(separator: ", ")
-        let message = "can't use (\(call.name) …) as a \(role): there is no such connector\(nearest) There are \(list)"
+        let message =
+            "cannot use (\(call.name) …) as a \(role): there is no such connector\(nearest) The connectors are \(list)"
         throw ConnectorError(.user, retry: .never, message)
     }
 }

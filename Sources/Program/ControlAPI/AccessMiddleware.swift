@@ -24,8 +24,8 @@ struct OriginMiddleware: RouterMiddleware {
         if self.isOpen, let host = request.head.authority, !self.isOwn(host) {
             throw Problem(
                 .forbidden,
-                "can't \(request.method) \(request.uri.path): '\(host)' isn't known as a name of this node; ask its address, or start "
-                    + "it with --http-host \(Self.name(of: host)), or with --http-tokens"
+                "cannot \(request.method) \(request.uri.path): '\(host)' is not a known host name of this node; use "
+                    + "its IP address, or start it with --http-host \(Self.name(of: host)) or with --http-tokens"
             )
         }
         guard let origin = request.headers[.origin], !self.isTrusted(origin, request) else {
@@ -33,8 +33,8 @@ struct OriginMiddleware: RouterMiddleware {
         }
         throw Problem(
             .forbidden,
-            "can't \(request.method) \(request.uri.path): it was sent by a page of \(origin), and not of this node; where that is a "
-                + "proxy before it, start the node with --http-host"
+            "cannot \(request.method) \(request.uri.path): the request came from a page of \(origin), not of this "
+                + "node; if that is a proxy in front of the node, start the node with --http-host"
         )
     }
 
@@ -86,8 +86,8 @@ struct AccessMiddleware: RouterMiddleware {
             let challenge = #"Bearer realm="weir""# + (isMissing ? "" : #", error="invalid_token""#)
             throw Problem(
                 .unauthorized,
-                "can't \(request.method) \(request.uri.path): it needs a token that this node knows, as Authorization: Bearer TOKEN; "
-                    + "commands take it from the variable WEIR_TOKEN",
+                "cannot \(request.method) \(request.uri.path): a valid token is required in the header Authorization: "
+                    + "Bearer TOKEN; commands read it from the variable WEIR_TOKEN",
                 headers: [.wwwAuthenticate: challenge]
             )
         }
@@ -110,8 +110,8 @@ struct AccessMiddleware: RouterMiddleware {
         let role = readsInternals ? .admin : permission.role
         guard grant.role.includes(role) else {
             throw Problem.insufficientScope(
-                "can't \(request.method) \(request.uri.path): it needs a token with the role \(role.rawValue), and this "
-                    + "token has the role \(grant.role.rawValue)"
+                "cannot \(request.method) \(request.uri.path): it needs a token with the role \(role.rawValue), and "
+                    + "this token has the role \(grant.role.rawValue)"
             )
         }
         guard let program = grant.program else { return }
@@ -119,7 +119,8 @@ struct AccessMiddleware: RouterMiddleware {
         case .any: break
         case .cluster:
             throw Problem.insufficientScope(
-                "can't \(request.method) \(request.uri.path): this token is limited to the jobs and actors of \(program)"
+                "cannot \(request.method) \(request.uri.path): this token is limited to the jobs and actors of "
+                    + "\(program)"
             )
         case .program:
             for named in request.uri.queryParameters[values: "program"] { try context.checkAccess(to: named) }

@@ -16,13 +16,13 @@ final class AccessTokens: Sendable {
 
     /// Reads the tokens, and throws if the file cannot be read, has an invalid line, or contains no token.
     init(reading path: String) throws(ControlAccessError) {
-        let refusal = { ControlAccessError(reason: "can't take tokens from '\(path)': \($0 as String)") }
+        let refusal = { ControlAccessError(reason: "cannot read tokens from '\(path)': \($0 as String)") }
         switch Self.read(path) {
         case .failure(let reason): throw refusal(reason)
         case .contents(let bytes):
             let list = TokenList(bytes)
             if let error = list.errors.first { throw refusal(error) }
-            guard list.count > 0 else { throw refusal("it has none; put one on each line") }
+            guard list.count > 0 else { throw refusal("the file contains no tokens; put one token on each line") }
             (self.path, self.firstContents) = (path, bytes)
             self.list = Mutex(list)
         }

@@ -70,7 +70,7 @@ final class AuditLog: Sendable {
             }
         }
         guard let omitted else { return }
-        self.log(omitted == 0 ? line : "\(line) (and \(omitted) more before, of which nothing was said)")
+        self.log(omitted == 0 ? line : "\(line) (\(omitted) earlier lines were suppressed)")
     }
 
     /// Truncates untrusted text and escapes newlines, control characters and non-ASCII characters for use in a log

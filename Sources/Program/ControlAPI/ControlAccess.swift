@@ -30,7 +30,7 @@ package struct ControlAccess: Sendable {
     /// Warnings for the operator, such as files with secrets that every user of this machine can read.
     package var warnings: [String] {
         [self.certificate?.key, self.tokensPath].compactMap(\.self).filter { Self.isOpen($0) }.map { path in
-            "everybody on this machine can read the secrets in '\(path)': take that from others, with chmod o= '\(path)'"
+            "every user of this machine can read the secrets in '\(path)'; restrict access with chmod o= '\(path)'"
         } + (self.tokens?.warnings ?? [])
     }
 
@@ -59,8 +59,8 @@ package struct ControlAccess: Sendable {
         } catch {
             throw ControlAccessError(
                 reason:
-                    "can't serve HTTPS with the certificate in '\(chain)' and the key in '\(key)': \(error); both must be PEM "
-                    + "files"
+                    "cannot serve HTTPS with the certificate in '\(chain)' and the key in '\(key)': \(error); both "
+                    + "must be PEM files"
             )
         }
     }

@@ -144,7 +144,7 @@ extension Router {
                 self.on(routes[0].path, method: method) { request, _ -> Response in
                     throw Problem(
                         .methodNotAllowed,
-                        "can't \(request.method) \(request.uri.path): it takes \(allowed)",
+                        "cannot \(request.method) \(request.uri.path): the allowed methods are \(allowed)",
                         headers: [.allow: allowed]
                     )
                 }

@@ -38,15 +38,15 @@ struct KeyAnswer {
                 body: ByteBuffer(string: "{\"version\": \(version)}\n")
             )
         case .conflict(let version): throw .otherVersion(version)
-        case .absent: throw Problem(.notFound, "can't remove the key: there is none")
+        case .absent: throw Problem(.notFound, "cannot remove the key: it does not exist")
         case .full:
             throw Problem(
                 HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"),
-                "can't store the value: the group has as much as it may; remove something"
+                "cannot store the value: the group has reached its size limit; remove some data"
             )
         case .keyReused: throw .reusedIdempotencyKey
         case .unreadable, nil:
-            throw Problem(.internalServerError, "can't read the answer: nodes of different versions are at work")
+            throw Problem(.internalServerError, "cannot decode the response: the nodes are running different versions")
         }
     }
 
@@ -85,11 +85,11 @@ extension Problem {
     ///
     /// The version is 0 if the key does not exist.
     static func otherVersion(_ version: UInt64) -> Problem {
-        let state = version == 0 ? "there is no such key" : "its version is \(version)"
-        return Problem(.preconditionFailed, "can't do it with the key: the condition doesn't hold; \(state)")
+        let state = version == 0 ? "there is no such key" : "the key's version is \(version)"
+        return Problem(.preconditionFailed, "the request's precondition failed: \(state)")
     }
 
     static func noKey(in group: String) -> Problem {
-        Problem(.notFound, "can't find the key in the group '\(group)': it was never set, or was removed")
+        Problem(.notFound, "cannot find the key in the group '\(group)': it was never set, or was removed")
     }
 }

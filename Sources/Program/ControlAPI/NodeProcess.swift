@@ -97,7 +97,7 @@ package final class NodeProcess: Sendable {
         } catch let error as ControlAccessError {
             self.fail("\(error)")
         } catch {
-            self.fail("can't serve HTTP on \(http): \(ConnectionFailure.reason(error)); choose another --http")
+            self.fail("cannot serve HTTP on \(http): \(ConnectionFailure.reason(error)); choose another --http")
         }
     }
 

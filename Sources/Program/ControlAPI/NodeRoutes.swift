@@ -12,7 +12,7 @@ struct NodeRoutes {
         router.delete("/v1/nodes/:number") { _, context in
             let text = try context.parameters.require("number")
             guard let number = UInt32(text) else {
-                throw Problem(.notFound, "can't find the node '\(text)': nodes have numbers")
+                throw Problem(.notFound, "cannot find the node '\(text)': a node is identified by its number")
             }
             try await self.node.remove(number)
             return try Response.json(await self.node.status)
@@ -31,7 +31,7 @@ struct NodeRoutes {
             guard status.hasLeader else {
                 throw Problem(
                     .serviceUnavailable,
-                    "not ready: no leader of the cluster is known; a majority of its voters must run"
+                    "not ready: the cluster has no known leader; a majority of its voters must be running"
                 )
             }
             return Response.text("ready\n")

@@ -34,7 +34,7 @@ struct Problem: Error {
     static func checkIsPath(_ text: String) throws(Problem) {
         guard text.utf8.contains(0) else { return }
         let shown = text.split(separator: "\0", omittingEmptySubsequences: false).joined(separator: #"\u0000"#)
-        throw Problem(.badRequest, "can't use '\(shown)' as a path: it has a zero character; leave that out")
+        throw Problem(.badRequest, "cannot use '\(shown)' as a path: it contains a NUL character; remove it")
     }
 
     static let type = "application/problem+json"
@@ -75,10 +75,10 @@ struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
         } catch let error as ClusterError {
             return try Problem(error).response
         } catch is NIOTooManyBytesError {
-            return try Problem(.contentTooLarge, "can't \(request.method) \(request.uri.path): the body is too long")
+            return try Problem(.contentTooLarge, "cannot \(request.method) \(request.uri.path): the body is too long")
                 .response
         } catch let error as HTTPError {
-            let detail = error.body ?? "can't \(request.method) \(request.uri.path): \(error.status.reasonPhrase)"
+            let detail = error.body ?? "cannot \(request.method) \(request.uri.path): \(error.status.reasonPhrase)"
             return try Problem(error.status, detail).response
         }
     }
@@ -94,7 +94,7 @@ extension Request {
         } catch is NIOTooManyBytesError {
             throw Problem(
                 .contentTooLarge,
-                "can't \(self.method) \(self.uri.path): the body has more than the \(limit) bytes that it may have"
+                "cannot \(self.method) \(self.uri.path): the body exceeds the limit of \(limit) bytes"
             )
         }
     }

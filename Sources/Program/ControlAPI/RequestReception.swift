@@ -150,7 +150,7 @@ final class RequestReception: ChannelDuplexHandler, RemovableChannelHandler {
         if self.openCount == 1, !self.isAnswering {
             let seconds = self.bodyTime.nanoseconds / 1_000_000_000
             let text = """
-                {"detail":"can't wait any longer for the body of the request: it may take \(seconds) s; send less at a time",\
+                {"detail":"the request body did not arrive within \(seconds) s; send less data per request",\
                 "status":408,"title":"Request Timeout"}
 
                 """

@@ -124,7 +124,9 @@ package final class HostedServices: Sendable {
     }
 
     private func startActors() throws -> ActorNodeService {
-        guard let serving = self.serving else { preconditionFailure("the list starts serving before actors") }
+        guard let serving = self.serving else {
+            preconditionFailure("the serving service must start before the actor service")
+        }
         return try ActorNodeService(
             node: self.node,
             data: self.data,

@@ -50,7 +50,7 @@ struct NodeAccess: ClusterAccess {
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
         let answer = try self.node.callAndWait(.query(KeyValueQuery.items(after: key).encoded), group: group)
         guard let page = KeyValuePage(answer) else {
-            throw .node("can't read the answer: run the same weir everywhere")
+            throw .node("cannot decode the response; use the same version of weir everywhere")
         }
         return page
     }
@@ -61,14 +61,16 @@ struct NodeAccess: ClusterAccess {
         let id = try self.await { () async throws(ClusterError) in
             try await JobsClient(self.node).submit(program, isStream: isStream)
         }
-        guard let id else { throw .refused("can't submit \(program.name): too many jobs run or wait; cancel some") }
+        guard let id else {
+            throw .refused("cannot submit \(program.name): too many jobs are running or waiting; cancel some of them")
+        }
         return JobName.text(of: id)
     }
 
     func job(_ id: String, waits: Bool) throws(ClusterError) -> SubmittedJobStatus {
         let number = try Self.number(of: id)
         let job = try self.await { () async throws(ClusterError) in try await JobsClient(self.node).job(number) }
-        guard let job else { throw .refused("can't find the job '\(id)'") }
+        guard let job else { throw .refused("cannot find the job '\(id)'") }
         return SubmittedJobStatus(
             hasEnded: job.state.isTerminal,
             state: "\(job.state)",
@@ -82,7 +84,7 @@ struct NodeAccess: ClusterAccess {
     }
 
     private static func number(of id: String) throws(ClusterError) -> UInt64 {
-        guard let number = JobName.number(of: id) else { throw .refused("can't find the job '\(id)'") }
+        guard let number = JobName.number(of: id) else { throw .refused("cannot find the job '\(id)'") }
         return number
     }
 }

@@ -162,8 +162,8 @@ final class ProgramNode: ClusterMembership {
         let listen = configuration.listen
         guard !listen.isEverywhere else {
             throw .refused(
-                "can't join at \(listen): the other nodes are told this address, and it names no machine; use one of this machine's, "
-                    + "as :host"
+                "cannot join at \(listen): this address is advertised to the other nodes, but does not identify a "
+                    + "machine; set :host to one of this machine's addresses"
             )
         }
         // The node reports invalid credentials when it starts.
@@ -171,9 +171,9 @@ final class ProgramNode: ClusterMembership {
             .load(at: configuration.clock.millisecondsSince1970)
         guard listen.isLoopback || wish.isInsecure || wish.token != nil || credentials != nil else {
             throw .refused(
-                "can't join at \(listen): whoever reaches it could change everything, as connections to it aren't secured; use an "
-                    + "address of 127.0.0.1, give it a :token of 'weir cluster token' or the :data of 'weir cluster init', or say "
-                    + ":insecure true in a network that you trust"
+                "cannot join at \(listen): connections are not secured, so anyone who can reach this address could "
+                    + "change everything; use 127.0.0.1, pass a :token from 'weir cluster token' or the :data "
+                    + "directory from 'weir cluster init', or set :insecure true on a trusted network"
             )
         }
     }

@@ -46,16 +46,16 @@ package struct ConnectorCheck: ConnectorChecking {
     private func refusal(of name: String, as role: ConnectorRole, _ named: [ConnectorDeclaration]) -> ConnectorProblem {
         let roles = named.flatMap(\.roles)
         let right = Set(self.declarations.filter { $0.roles.contains(role) }.map { "(\($0.name) …)" }).sorted()
-        var help = "right are \(right.joined(separator: ", "))"
+        var help = "the valid connectors are \(right.joined(separator: ", "))"
         let message: String
         if !roles.contains(where: { $0.isSource == role.isSource }) {
-            message = "\(name) can't be \(role.isSource ? "read" : "written")"
+            message = "\(name) cannot be \(role.isSource ? "read" : "written")"
         } else if role == .batchSource || role == .batchSink {
             let isSource = role == .batchSource
-            message = "\(name) is for streams: a job that ends can't \(isSource ? "read" : "write") it"
-            help = "write define-streaming-job or define-stream-processor; here \(help)"
+            message = "\(name) is only for streams: a batch job cannot \(isSource ? "read" : "write") it"
+            help = "use define-streaming-job or define-stream-processor; here \(help)"
         } else {
-            message = "\(name) is for jobs that end: a stream can't \(role.isSource ? "read" : "write") it"
+            message = "\(name) is only for batch jobs: a stream cannot \(role.isSource ? "read" : "write") it"
         }
         return ConnectorProblem(.call, code: SettingProblem.Kind.optionType.rawValue, message, help: help)
     }

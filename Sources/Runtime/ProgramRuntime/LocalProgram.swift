@@ -135,13 +135,14 @@ package final class LocalProgram: RunnableProgram {
             let outputs = self.definitions.withLock { $0 }.compactMap(\.outputDirectory)
             for plan in plans {
                 switch plan {
-                case .stream(let stream): others.append("\(stream.definition.name) is a stream, and isn't simulated")
+                case .stream(let stream): others.append("\(stream.definition.name) is a stream, so it is not simulated")
                 case .job(let job):
                     let input = FilePatterns(job.definition.input.settings(overwriting: false))
                     guard input == nil || input?.without(directories: outputs) == input else {
                         let name = job.definition.name
                         others.append(
-                            "\(name) reads what another job writes, and isn't simulated: simulations write nothing"
+                            "\(name) is not simulated, because it reads the output of another job and simulations "
+                                + "write no output"
                         )
                         continue
                     }

@@ -169,13 +169,13 @@ final class ProgramContext: Sendable {
     /// Submits a job to the program's cluster.
     func submit(_ definition: ProgramDefinition, at range: SourceRange) throws(EvaluationError) -> ClusterJob {
         guard let access = self.membership.access else {
-            throw EvaluationError(.host(message: "this program has no cluster that could run its jobs"), at: range)
+            throw EvaluationError(.host(message: "this program has no cluster to run its jobs on"), at: range)
         }
         let program: JobSubmission
         do {
             program = try JobSubmission(SubmittedJob(definition, self.lambdaIndex), self.source, self.options)
         } catch {
-            throw EvaluationError(.host(message: "\(definition.name) can't be sent to a cluster: \(error)"), at: range)
+            throw EvaluationError(.host(message: "\(definition.name) cannot be sent to a cluster: \(error)"), at: range)
         }
         let isStream = if case .stream = definition { true } else { false }
         do {
@@ -312,7 +312,7 @@ final class ProgramContext: Sendable {
             description.optionValues = try SubmittedJob(definition, self.lambdaIndex).optionValues
         } catch {
             let message =
-                "job \(definition.name) can't be sent to worker processes: \(error); run it without --processes"
+                "job \(definition.name) cannot be sent to worker processes: \(error); run it without --processes"
             throw EvaluationError(.host(message: message), at: range)
         }
         description.parameters = try self.workerParameters(at: range)

@@ -144,10 +144,10 @@ struct ProgramEvaluation: ~Copyable {
         } catch let error as CompilationError {
             throw .refused([error.diagnostic])
         } catch let code as EvaluationError.Code {
-            let subject = self.program.definesServices ? "cannot start the program" : "can't run the program's actors"
+            let subject = self.program.definesServices ? "cannot start the program" : "cannot run the program's actors"
             if code != .cancelled { throw .failed("\(subject): \(code.message)") }
         } catch {
-            throw .failed("can't run the program's actors: \(error)")
+            throw .failed("cannot run the program's actors: \(error)")
         }
     }
 

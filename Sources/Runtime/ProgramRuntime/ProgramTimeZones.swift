@@ -36,15 +36,15 @@ package enum ProgramTimeZones {
                     _ = try TimeZoneRules(name: name, data: data)
                     return nil
                 } catch {
-                    message = "the rules of the time zone \"\(name)\" can't be read: \(error.message)"
+                    message = "the rules of the time zone \"\(name)\" cannot be read: \(error.message)"
                     help = ""
                 }
             } else if TimeZoneFiles.areInstalled {
                 message = "there is no time zone \"\(name)\""
                 let nearest = NearestName.of(name, among: TimeZoneFiles.names).map { "did you mean \"\($0)\"? " }
-                help = "\(nearest ?? "")write one like \"Europe/Berlin\", \"UTC\" or \"+01:00\""
+                help = "\(nearest ?? "")use a name such as \"Europe/Berlin\", \"UTC\" or \"+01:00\""
             } else {
-                message = "the time zone \"\(name)\" isn't known: this machine has no list of them"
+                message = "the time zone \"\(name)\" is unknown: this machine has no time zone database"
                 help = "install the package tzdata"
             }
             return Diagnostic(.error, "unknown-zone", message, help: help, at: range)

@@ -13,24 +13,24 @@ import WireFormat
 struct SimulateCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "sim",
-        abstract: "Try a program's jobs and actors on a simulated cluster that loses nodes.",
+        abstract: "Test a program's jobs and actors on a simulated cluster with node failures.",
         discussion: """
-            Runs each job undisturbed, and then again and again on workers that are late, slow and \
-            killed, as a seed has it; some are lost with their disk. The real input is read and \
-            nothing is written: the results are compared. They differ where a function gives \
-            something else when it is called again, or in another order.
+            Runs each job once without faults, and then repeatedly on workers that are delayed, slowed \
+            down and killed as determined by a seed; some workers also lose their disk. The real input is \
+            read, but no output is written: the results of the runs are compared instead. They differ if \
+            a function returns a different result when it is called again or in a different order.
 
-            A program with actors runs on hosts that are behind, stop, and take over from each other; \
-            each run has its messages in another order. What define-invariant says is checked \
-            after every step. The first run in which it doesn't hold, the program fails, or waits \
-            for ever is made as short as possible, and told.
+            A program with actors runs on hosts that lag, stop and take over from each other, and each \
+            run delivers the messages in a different order. Invariants declared with define-invariant are \
+            checked after every step. The first run that violates an invariant, fails or waits forever is \
+            shrunk to a minimal example and reported.
 
               weir sim jobs/word-count/job.fl
               weir sim job.fl --runs 100 --workers 5 -D in='sample/*.txt'
               weir sim shop.fl --seed 17 --runs 1
 
-            Equal seeds give equal runs. Streams aren't simulated. Exits with 0, 1 if something went wrong, 2 if the command \
-            line or the program is wrong.
+            The same seed always produces the same run. Streams are not simulated. The exit status is 0 on \
+            success, 1 if a run went wrong, and 2 if the command line or the program is invalid.
             """
     )
 
@@ -41,17 +41,26 @@ struct SimulateCommand: ToolCommand {
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Runs of each job, or with actors. (default: 10, and 1000 with actors)", valueName: "n")
+        help: ArgumentHelp(
+            "The number of runs of each job, or of a program with actors. (default: 10, or 1000 with actors)",
+            valueName: "n"
+        )
     )
     var runs: Int?
 
-    @Option(parsing: .unconditional, help: ArgumentHelp("Workers of the cluster.", valueName: "n"))
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("The number of workers in the simulated cluster.", valueName: "n")
+    )
     var workers = 3
 
-    @Option(parsing: .unconditional, help: ArgumentHelp("Workers that a run loses at most.", valueName: "n"))
+    @Option(
+        parsing: .unconditional,
+        help: ArgumentHelp("The maximum number of worker failures in a run.", valueName: "n")
+    )
     var losses = 8
 
-    @Flag(help: "Lose the actors that aren't durable at some moment of a run, as a node that dies does.")
+    @Flag(help: "Lose all transient actors at some point in each run, as if their node had crashed.")
     var loseMemory = false
 
     @Flag(help: "Print a JSON array with an object for each run.")
@@ -130,8 +139,9 @@ struct SimulateCommand: ToolCommand {
             } catch {
                 status = .failed
                 switch error {
-                case .undisturbed(let reason): console.note("error: \(job.name) fails without any fault: \(reason)")
-                case .environment(let reason): console.note("error: \(job.name) can't be simulated: \(reason)")
+                case .undisturbed(let reason):
+                    console.note("error: \(job.name) fails even without injected faults: \(reason)")
+                case .environment(let reason): console.note("error: \(job.name) cannot be simulated: \(reason)")
                 }
             }
         }
@@ -150,17 +160,17 @@ extension JobSimulation.Trial {
 
     fileprivate var text: String {
         let count = self.outcome.lostWorkers
-        let disks = self.outcome.lostDisks == 0 ? "" : ", \(self.outcome.lostDisks) of them with what it had stored"
+        let disks = self.outcome.lostDisks == 0 ? "" : ", \(self.outcome.lostDisks) of them with loss of stored data"
         let text = "  seed \(self.seed): \(count) worker\(count == 1 ? "" : "s") lost\(disks); "
         guard self.outcome.summary.state == .finished else {
             return text + "\(self.outcome.summary.state.rawValue): \(self.outcome.summary.failure)\n"
         }
-        guard !self.difference.isEmpty else { return text + "wrote the same\n" }
-        guard !self.difference.isRounding else { return text + "wrote the same but for rounding\n" }
+        guard !self.difference.isEmpty else { return text + "the output is the same\n" }
+        guard !self.difference.isRounding else { return text + "the output is the same except for rounding\n" }
         let shown =
             self.difference.missing.prefix(Self.shownCount).map { "    - \($0)\n" }
             + self.difference.surplus.prefix(Self.shownCount).map { "    + \($0)\n" }
-        return text + "wrote something else, \(self.difference.count) records in all:\n" + shown.joined()
+        return text + "the output differs in \(self.difference.count) records:\n" + shown.joined()
     }
 
     fileprivate func document(of job: String) -> JSONValue {

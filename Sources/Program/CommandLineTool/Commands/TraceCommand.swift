@@ -7,18 +7,18 @@ import CoreTypes
 struct TraceCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "trace",
-        abstract: "Show where the time of a job went.",
+        abstract: "Show where a job spent its time.",
         discussion: """
-            From the request that submitted it to its output: runs, worker processes, subtasks and checkpoints, each below \
-            what it is a part of. Nodes remember the newest traces while they run; a collector that \
-            OTEL_EXPORTER_OTLP_ENDPOINT names for them gets all.
+            Shows the job's trace as a tree, from the request that submitted it to its output: runs, worker \
+            processes, subtasks and checkpoints. Nodes keep only the most recent traces, in memory. To keep \
+            all traces, set OTEL_EXPORTER_OTLP_ENDPOINT on the nodes to the address of a collector.
             """
     )
 
-    @Argument(help: "The job, as weir jobs lists it, or the id of a trace.", completion: JobCompletion.kind)
+    @Argument(help: "A job ID as listed by weir jobs, or a trace ID.", completion: JobCompletion.kind)
     var id: String
 
-    @Flag(help: "Show all parts also where there are many.")
+    @Flag(help: "Show all spans, even if there are many.")
     var all = false
 
     @OptionGroup var options: ServerOptions

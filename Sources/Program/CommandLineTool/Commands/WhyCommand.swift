@@ -13,24 +13,25 @@ import WireFormat
 struct WhyCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "why",
-        abstract: "Say why a stream or a job of a cluster is slow, late or stuck.",
+        abstract: "Explain why a stream or a cluster job is slow, late or stuck.",
         discussion: """
-            Reads the figures that the stream writes every second into its state directory: no data, an \
-            idle split, a slow sink, splits that wait for others, a lag, checkpoints that fail, a broker \
-            that is away.
+            Reads the metrics that the stream writes to its state directory every second, and reports \
+            missing input, idle splits, slow sinks, splits that wait for other splits, lag, failing \
+            checkpoints and unreachable brokers.
 
               weir why state
               weir why state/clickstream --json
               weir why job-12
               weir why payment-api
 
-            Of the batch jobs of a cluster it says what they wait for, and how evenly their records are \
-            spread over subtasks. For a service it explains failing health checks and open circuits.
+            For a batch job on a cluster, it reports what the job is waiting for and how evenly its records \
+            are spread over subtasks. For a service, it explains failing health checks and open circuits.
             """
     )
 
     @Argument(
-        help: "What --state named, the directory of one stream below it, a job as weir jobs lists it, or a service.",
+        help: "The directory given to --state, the subdirectory of one stream, a job ID as listed by weir jobs, or a "
+            + "service.",
         completion: JobCompletion.kindOrDirectory
     )
     var place: String
@@ -47,14 +48,14 @@ struct WhyCommand: ToolCommand {
         do {
             let found = try self.statuses()
             guard !found.isEmpty else {
-                let advice = "name the directory that weir run --state was given"
-                console.note("error: can't find a stream's figures in '\(self.place)': \(advice)")
+                let advice = "specify the directory that was given to weir run --state"
+                console.note("error: cannot find stream metrics in '\(self.place)': \(advice)")
                 return .failed
             }
             self.show(found, console)
             return .done
         } catch {
-            console.note("error: can't read the figures of a stream: \(error)")
+            console.note("error: cannot read the stream metrics: \(error)")
             return .failed
         }
     }
@@ -124,7 +125,7 @@ struct WhyCommand: ToolCommand {
         let letters = try? self.options.answer(.get, path, as: Anything.self).text
         if let reason = letters.flatMap({ ActorReport.failure(of: worst, in: $0) }) {
             console.write("  \(PlainText.line(reason))")
-            console.write("  weir actor \(PlainText.line(worst)) --send-again sends them once more")
+            console.write("  to resend the messages, run weir actor \(PlainText.line(worst)) --send-again")
         }
     }
 

@@ -13,44 +13,54 @@ import WorkerService
 struct WorkerCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "worker",
-        abstract: "Run a share of a job for the process that coordinates it.",
+        abstract: "Run part of a job for the process that coordinates it.",
         shouldDisplay: false
     )
 
-    @Option(help: "Where the job's manager takes connections.", transform: HostAddress.parse)
+    @Option(help: "The address on which the job's manager listens.", transform: HostAddress.parse)
     var manager: HostAddress
 
     @Option(
-        help: "What the workers of the job know: 32 hexadecimal digits. (default: the variable WEIR_WORKER_TOKEN)",
+        help:
+            "The secret shared by the job's workers: 32 hexadecimal digits. (default: the variable WEIR_WORKER_TOKEN)",
         transform: Self.token
     )
     var token: JobToken?
 
-    @Option(help: "The address of this machine at which it takes connections of other workers.")
+    @Option(help: "The local address on which to accept connections from other workers.")
     var listen = "127.0.0.1"
 
-    @Option(help: "The worker's place among those of the job, from 0.")
+    @Option(help: "The index of the worker within the job, starting at 0.")
     var place: Int
 
-    @Option(help: "Which worker in this place it is, from 1.")
+    @Option(help: "The incarnation number of the worker with this index, starting at 1.")
     var life = 1
 
-    @Option(help: ArgumentHelp("The data of the node that it works for, with its certificate.", valueName: "dir"))
+    @Option(
+        help: ArgumentHelp(
+            "The data directory of the worker's node, which contains the node's certificate.",
+            valueName: "dir"
+        )
+    )
     var credentials: String?
 
-    @Option(help: ArgumentHelp("Run a whole program, and keep there what it remembers.", valueName: "dir"))
+    @Option(help: ArgumentHelp("Run a whole program and store its state in this directory.", valueName: "dir"))
     var state: String?
 
-    @Option(help: ArgumentHelp("Where it stores what it makes for other workers.", valueName: "dir"))
+    @Option(help: ArgumentHelp("The directory in which to store output for other workers.", valueName: "dir"))
     var outputs: String?
 
     func validate() throws {
-        guard self.place >= 0, self.life >= 1 else { throw ValidationError("a place is from 0, a life from 1") }
-        guard self.token != nil || Self.inheritedToken != nil else { throw ValidationError("there is no token") }
+        guard self.place >= 0, self.life >= 1 else {
+            throw ValidationError("--place must be at least 0, and --life at least 1")
+        }
+        guard self.token != nil || Self.inheritedToken != nil else {
+            throw ValidationError("no token was given; pass --token or set WEIR_WORKER_TOKEN")
+        }
     }
 
     private static func token(_ text: String) throws -> JobToken {
-        guard let token = JobToken(text) else { throw ValidationError("a token has 32 hexadecimal digits") }
+        guard let token = JobToken(text) else { throw ValidationError("the token must have 32 hexadecimal digits") }
         return token
     }
 
@@ -118,7 +128,7 @@ extension WorkerCommand {
             runtime: NodeCommand.runtime,
             echo: { console.note($0) }
         ) { reason in
-            console.note("a worker ends: \(reason)")
+            console.note("a worker is exiting: \(reason)")
             ProcessRank.endNow(code: 0)
         }
         session.run(
@@ -140,11 +150,13 @@ struct HostAddress: Hashable, Sendable {
 
     static func parse(_ text: String) throws -> HostAddress {
         guard let colon = text.lastIndex(of: ":"), let port = UInt16(text[text.index(after: colon)...]), port > 0 else {
-            throw ValidationError("an address is written HOST:PORT, as in 127.0.0.1:7000")
+            throw ValidationError("an address must have the form HOST:PORT, as in 127.0.0.1:7000")
         }
         var host = text[..<colon]
         if host.hasPrefix("["), host.hasSuffix("]") { host = host.dropFirst().dropLast() }
-        guard !host.isEmpty else { throw ValidationError("an address is written HOST:PORT, as in 127.0.0.1:7000") }
+        guard !host.isEmpty else {
+            throw ValidationError("an address must have the form HOST:PORT, as in 127.0.0.1:7000")
+        }
         return HostAddress(host: String(host), port: Int(port))
     }
 }

@@ -28,7 +28,7 @@ struct CheckedFile: Sendable {
         } catch let problem as Problem {
             throw problem
         } catch {
-            preconditionFailure("nothing else is thrown")
+            preconditionFailure("no other error type is thrown")
         }
     }
 

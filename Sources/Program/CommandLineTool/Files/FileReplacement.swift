@@ -12,7 +12,7 @@ enum FileReplacement {
     /// - Throws: An error if the file cannot be replaced. The file is then unchanged.
     static func write(_ bytes: [UInt8], to path: String) throws(ProgramFileError) {
         let target = PathCalls.real(path) ?? path
-        guard let mode = PathCalls.permissions(target) else { throw ProgramFileError(.last("look at '\(path)'")) }
+        guard let mode = PathCalls.permissions(target) else { throw ProgramFileError(.last("access '\(path)'")) }
         // The process ID keeps concurrent processes apart. A file left by a killed process is overwritten.
         let temporary = "\(target).weir-\(getpid())"
         let flags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW

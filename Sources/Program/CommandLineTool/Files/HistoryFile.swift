@@ -19,7 +19,7 @@ struct HistoryFile: ~Copyable {
         var functions: String {
             switch self {
             case .registers: "is neither \"read\" nor \"write\" nor \"cas\""
-            case .transactions: "isn't \"txn\""
+            case .transactions: "is not \"txn\""
             case .queues: "is neither \"enqueue\" nor \"dequeue\""
             }
         }
@@ -114,7 +114,7 @@ struct WaitingProcesses {
     mutating func answer(_ line: HistoryLine) throws(HistoryFileError) -> Int {
         let process = try self.number(of: line)
         guard let question = self.questions.removeValue(forKey: process) else {
-            throw line.error("process \(self.names.texts[process]) is answered without having asked")
+            throw line.error("process \(self.names.texts[process]) has a response without a preceding invocation")
         }
         return question
     }

@@ -54,7 +54,7 @@ struct HistoryLine {
             }
         }
         guard let process else {
-            throw HistoryFileError(line: number, reason: "expected a field \"process\" that names who asked")
+            throw HistoryFileError(line: number, reason: "expected a field \"process\" that identifies the client")
         }
         guard let event, event.isText, let event = Event(rawValue: event.text.string) else {
             throw HistoryFileError(

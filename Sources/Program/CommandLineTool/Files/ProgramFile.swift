@@ -23,7 +23,7 @@ enum ProgramFile {
         let name = isStandardInput ? "<input>" : path
         let bytes = try self.read(descriptor, name: name)
         guard !bytes.prefix(self.sampleBytes).contains(0) else {
-            throw ProgramFileError("can't read the program '\(name)': it isn't text; name a FluentAI file")
+            throw ProgramFileError("cannot read the program '\(name)': it is not a text file; specify a FluentAI file")
         }
         return SourceFile(name: name, bytes: bytes)
     }
@@ -49,7 +49,8 @@ enum ProgramFile {
             guard bytes.count <= self.bytesLimit else {
                 let limit = self.bytesLimit >> 20
                 throw ProgramFileError(
-                    "can't read the program '\(name)': it is larger than \(limit) MiB; name a FluentAI file, not its input"
+                    "cannot read the program '\(name)': it is larger than \(limit) MiB; specify a FluentAI file, not "
+                        + "its input"
                 )
             }
         }
@@ -58,8 +59,8 @@ enum ProgramFile {
     private static func error(_ code: Int32, name: String) -> ProgramFileError {
         guard code == EISDIR else { return ProgramFileError(.system("read the program '\(name)'", code: code)) }
         let inside = name.hasSuffix("/") ? "\(name)job.fl" : "\(name)/job.fl"
-        let advice = PathCalls.access(inside, R_OK) == 0 ? "did you mean '\(inside)'?" : "name a .fl file in it"
-        return ProgramFileError("can't read the program '\(name)': it is a directory; \(advice)")
+        let advice = PathCalls.access(inside, R_OK) == 0 ? "did you mean '\(inside)'?" : "specify a .fl file in it"
+        return ProgramFileError("cannot read the program '\(name)': it is a directory; \(advice)")
     }
 }
 

@@ -37,7 +37,7 @@ enum ProgramImports {
         if let known = loaded[real] { return known }
         // Opening a pipe would block.
         guard PathCalls.isRegularFile(real) else {
-            throw ImportBundler.Unreadable("can't import '\(target)': it is not a regular file")
+            throw ImportBundler.Unreadable("cannot import '\(target)': it is not a regular file")
         }
         let short = self.normalised(self.join(self.directory(of: importer.path), path))
         let relative = PathCalls.real(self.join(root, short)) == real ? short : real

@@ -33,12 +33,12 @@ struct QueueHistoryReader {
         let queue = try self.keys.number(of: line.key, line)
         var action = QueueOperation.Action.dequeue(nil)
         if line.function == .enqueue {
-            guard !line.value.has(.nil) else { throw line.error("expected a value to enqueue, which null isn't") }
+            guard !line.value.has(.nil) else { throw line.error("expected a non-null value to enqueue") }
             let value = try self.values.code(of: line.value, line)
             if let former = self.enqueues.updateValue(line.number, forKey: ListValue(value, key: queue)) {
                 throw line.error(
-                    "\(self.values.text(of: value)) is enqueued again, after line \(former); enqueue each value only once, "
-                        + "so that a dequeue says whose it is"
+                    "\(self.values.text(of: value)) was already enqueued on line \(former); enqueue each value only "
+                        + "once, so that each dequeue can be matched to its enqueue"
                 )
             }
             action = .enqueue(value)
@@ -62,7 +62,7 @@ struct QueueHistoryReader {
         guard operation.queue == queue, isDequeue == (line.function == .dequeue),
             isDequeue || answer == operation.action
         else {
-            throw line.error("the answer differs from what was asked for in line \(operation.invokedAt)")
+            throw line.error("the response does not match the invocation on line \(operation.invokedAt)")
         }
         switch line.event {
         case .ok:

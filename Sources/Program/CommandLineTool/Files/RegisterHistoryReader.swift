@@ -58,16 +58,17 @@ struct RegisterHistoryReader {
         let process = self.processes.names.texts[operation.client]
         guard operation.key == key, operation.action.name == line.function.rawValue else {
             throw line.error(
-                "process \(process) is answered a \(line.function) of key \(self.keys.texts[key]), and asked for a "
-                    + "\(operation.action.name) of key \(self.keys.texts[operation.key]) in line \(operation.invokedAt)"
+                "process \(process) has a response to a \(line.function) of key \(self.keys.texts[key]), but invoked a "
+                    + "\(operation.action.name) of key \(self.keys.texts[operation.key]) on line "
+                    + "\(operation.invokedAt)"
             )
         }
         if let wanted = operation.action.writtenText(self.values), !line.value.has(.nil) {
             let answered = try line.text(of: line.value)
             guard Array(answered.utf8) == Array(wanted.utf8) else {
                 throw line.error(
-                    "process \(process) is answered a \(line.function) of \(answered), and asked for one of \(wanted) "
-                        + "in line \(operation.invokedAt)"
+                    "process \(process) has a response to a \(line.function) of \(answered), but invoked it with "
+                        + "\(wanted) on line \(operation.invokedAt)"
                 )
             }
         }

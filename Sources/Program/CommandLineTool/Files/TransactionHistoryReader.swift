@@ -73,10 +73,10 @@ struct TransactionHistoryReader {
     private func text(of error: TransactionHistoryError) -> String {
         switch error {
         case .repeatedAppend(let append, let time):
-            "\(self.values.text(of: append.value)) is appended to \(self.keys.texts[append.key]) again, after line \(time); "
-                + "append each value to a key only once, so that a read says whose it is"
+            "\(self.values.text(of: append.value)) was already appended to \(self.keys.texts[append.key]) on line "
+                + "\(time); append each value to a key only once, so that each value read can be matched to its append"
         case .otherOperation(let position):
-            "the answer differs from what was asked for, from operation \(position + 1) on"
+            "the response does not match the invocation, starting at operation \(position + 1)"
         case .tooLarge(let limit): "more than \(limit) transactions, operations and listed values"
         }
     }

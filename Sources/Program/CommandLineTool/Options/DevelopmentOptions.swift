@@ -12,7 +12,7 @@ struct DevelopmentOptions: ParsableArguments {
     @Option(
         parsing: .unconditionalSingleValue,
         help: ArgumentHelp(
-            "With --dev-broker, put the lines of a file into a topic before the program starts. Repeatable.",
+            "With --dev-broker, load the lines of a file into a topic before the program starts. Repeatable.",
             valueName: "topic=file"
         ),
         transform: TopicFill.parse
@@ -21,7 +21,7 @@ struct DevelopmentOptions: ParsableArguments {
 
     func validate() throws {
         guard self.devBroker || self.fill.isEmpty else {
-            throw ValidationError("--fill goes with --dev-broker: other brokers have their own records")
+            throw ValidationError("--fill requires --dev-broker: it cannot fill other brokers")
         }
     }
 
@@ -37,18 +37,19 @@ struct DevelopmentOptions: ParsableArguments {
         guard self.devBroker else { return nil }
         if options.streaming.resumes {
             let message =
-                "can't --resume with --dev-broker: it begins empty, and the positions of a checkpoint mean nothing to it"
+                "cannot use --resume with --dev-broker: the broker starts empty, so the offsets in a checkpoint do not "
+                + "apply to it"
             throw ConnectorError(.user, retry: .never, message)
         }
         if options.parameters["kafka.brokers"] != nil {
-            let message = "can't use both --dev-broker and -D kafka.brokers: leave one out"
+            let message = "cannot use both --dev-broker and -D kafka.brokers; remove one of them"
             throw ConnectorError(.user, retry: .never, message)
         }
         let run = try DevelopmentRun(topics: self.fill.map(\.topic))
         console.note("development broker, in memory, at least once: \(run.brokers)")
         for fill in self.fill {
             let count = try fill.perform(run)
-            console.note("  \(fill.topic): \(Quantity.exact(count)) records of '\(fill.path)'")
+            console.note("  \(fill.topic): \(Quantity.exact(count)) records from '\(fill.path)'")
         }
         options.parameters.merge(run.defaults) { given, _ in given }
         return run

@@ -7,12 +7,12 @@ import WireFormat
 /// The options for creating and printing a join token.
 struct JoinTokenOptions: ParsableArguments {
     @Option(
-        help: ArgumentHelp("How long the token can be used. (default: 24h)", valueName: "time"),
+        help: ArgumentHelp("How long the token is valid. (default: 24h)", valueName: "time"),
         transform: TimeValue.positive
     )
     var expires: Int64?
 
-    @Flag(help: "Print one object.")
+    @Flag(help: "Print the result as a JSON object.")
     var json = false
 
     /// A token and its expiry time, in milliseconds since 1970.
@@ -57,7 +57,7 @@ struct JoinTokenOptions: ParsableArguments {
         console.write(issued.token.text)
         console.note(
             """
-            This token lets one machine join the cluster of \(identity), until \(Timestamp.text(issued.expiresAt)):
+            This token lets one machine join the cluster of \(identity). It expires at \(Timestamp.text(issued.expiresAt)):
               weir node --join HOST:PORT --token TOKEN
             """
         )

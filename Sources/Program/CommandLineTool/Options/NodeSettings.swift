@@ -134,20 +134,20 @@ struct NodeSettings {
             values = try Yams.compose(yaml: text) == nil ? [:] : try YAMLDecoder().decode(from: text)
         } catch {
             throw NodeSettingsError(
-                description: "can't read the settings in '\(path)': \(error); write lines like 'listen: 10.0.0.1:7401'"
+                description: "cannot read the settings in '\(path)': \(error); write lines like 'listen: 10.0.0.1:7401'"
             )
         }
         let names = options.map(\.name).filter { $0 != self.fileOption }
         for name in values.keys.sorted() where !names.contains(name) {
             let nearest = NearestName.of(name, among: names).map { "did you mean '\($0)'? " } ?? ""
             throw NodeSettingsError(
-                description: "can't use '\(name)' in '\(path)': weir node has no such option; \(nearest)"
-                    + "there are \(names.joined(separator: ", "))"
+                description: "cannot use '\(name)' in '\(path)': weir node has no such option; \(nearest)the options "
+                    + "are \(names.joined(separator: ", "))"
             )
         }
         for option in options where !option.isRepeating && (values[option.name]?.texts.count ?? 1) != 1 {
             throw NodeSettingsError(
-                description: "can't use '\(option.name)' in '\(path)': it has one value, not a list"
+                description: "cannot use '\(option.name)' in '\(path)': it takes a single value, not a list"
             )
         }
         return values.mapValues(\.texts)
@@ -222,7 +222,7 @@ struct NodeOption: Hashable {
         guard let value = Self.words[values.last?.lowercased() ?? ""] else {
             let text = values.last ?? ""
             throw NodeSettingsError(
-                description: "can't use '\(text)' for '\(self.name)' in '\(place)': it must be true or false"
+                description: "cannot use '\(text)' for '\(self.name)' in '\(place)': it must be true or false"
             )
         }
         return [value]

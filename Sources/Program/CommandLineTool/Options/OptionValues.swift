@@ -14,8 +14,9 @@ struct ParameterDefinition: Hashable, Sendable {
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty else {
             throw ValidationError(
-                "a parameter is written name=value, as in -D input=books/emma.txt, name@file, or as its name alone where "
-                    + "\(ParameterSources.variable(of: parts[0].isEmpty ? "name" : String(parts[0]))) has its value"
+                "a parameter must have the form name=value (as in -D input=books/emma.txt) or name@file, or be only a "
+                    + "name if the variable "
+                    + "\(ParameterSources.variable(of: parts[0].isEmpty ? "name" : String(parts[0]))) holds its value"
             )
         }
         return ParameterDefinition(name: String(parts[0]), value: String(parts[1]))
@@ -47,7 +48,7 @@ enum OptionValue {
     static func parallelism(_ text: String) throws -> Int {
         let range = self.parallelismRange
         guard let value = Int(text), range.contains(value) else {
-            throw ValidationError("the number of threads is from \(range.lowerBound) to \(range.upperBound)")
+            throw ValidationError("the number of threads must be from \(range.lowerBound) to \(range.upperBound)")
         }
         return value
     }
@@ -55,7 +56,7 @@ enum OptionValue {
     static func processes(_ text: String) throws -> Int {
         let range = self.processRange
         guard let value = Int(text), range.contains(value) else {
-            throw ValidationError("the number of processes is from \(range.lowerBound) to \(range.upperBound)")
+            throw ValidationError("the number of processes must be from \(range.lowerBound) to \(range.upperBound)")
         }
         return value
     }
@@ -74,7 +75,7 @@ enum OptionValue {
 
     static func steps(_ text: String) throws -> Int {
         guard let value = Int(text.filter { $0 != "_" }), (1...self.stepMaximum).contains(value) else {
-            throw ValidationError("the number of steps is from 1 to \(self.stepMaximum)")
+            throw ValidationError("the number of steps must be from 1 to \(self.stepMaximum)")
         }
         return value
     }
@@ -94,7 +95,7 @@ enum OptionValue {
             )
         }
         guard bytes >= minimum else {
-            throw ValidationError("it is too little to work with; give at least \(MemorySize.text(of: minimum))")
+            throw ValidationError("the size is too small; specify at least \(MemorySize.text(of: minimum))")
         }
         return bytes
     }

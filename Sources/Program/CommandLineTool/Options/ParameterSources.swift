@@ -44,7 +44,8 @@ enum ParameterSources {
         let lines = content.split(whereSeparator: \.isNewline).filter { !$0.hasPrefix("#") }
         guard lines.allSatisfy({ $0.contains("=") }) else {
             throw ValidationError(
-                "can't take parameters from '\(text.dropFirst())': each line must be name=value, or begin with #"
+                "cannot read parameters from '\(text.dropFirst())': each line must have the form name=value or start "
+                    + "with #"
             )
         }
         return lines.map { String($0) }
@@ -62,7 +63,7 @@ enum ParameterSources {
             throw ValidationError("\(error)")
         }
         guard let bytes else {
-            throw ValidationError("can't take a parameter from '\(path)': there is no such file; check the path")
+            throw ValidationError("cannot read a parameter from '\(path)': there is no such file; check the path")
         }
         var text = String(decoding: bytes, as: UTF8.self)
         if text.last?.isNewline == true { text.removeLast() }

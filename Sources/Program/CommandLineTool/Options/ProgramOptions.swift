@@ -22,7 +22,7 @@ struct ProgramOptions: ParsableArguments {
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Worker threads, from 1 to 256. (default: one a processor)", valueName: "n"),
+        help: ArgumentHelp("The number of worker threads, from 1 to 256. (default: one per processor)", valueName: "n"),
         transform: OptionValue.parallelism
     )
     var parallelism: Int?
@@ -30,7 +30,7 @@ struct ProgramOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Memory that each job may use, as in 512MiB; above it, it uses the disk.",
+            "The memory limit of each job, as in 512MiB. Above it, the job spills to disk.",
             valueName: "size"
         ),
         transform: OptionValue.memory
@@ -40,7 +40,7 @@ struct ProgramOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Memory that each table of a job may take before it uses the disk. (default: its part of --memory)",
+            "The memory that each table of a job may use before it spills to disk. (default: its share of --memory)",
             valueName: "size"
         ),
         transform: OptionValue.tableMemory

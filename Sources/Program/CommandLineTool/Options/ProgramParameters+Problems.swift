@@ -13,8 +13,8 @@ extension ProgramParameters {
             let place = files.count == 1 ? files[0] : "these programs"
             let nearest = NearestName.of(name, among: self.names).map { "did you mean '\($0)'? " } ?? ""
             let list = self.names.joined(separator: ", ")
-            let known = list.isEmpty ? "no parameter is read there; leave it out" : "what is read there: \(list)"
-            return "can't use -D \(name)=…: nothing in \(place) reads (param \"\(name)\"); \(nearest)\(known)"
+            let known = list.isEmpty ? "no parameters are read, so remove it" : "the available parameters are: \(list)"
+            return "cannot use -D \(name)=…: nothing in \(place) reads (param \"\(name)\"); \(nearest)\(known)"
         }
     }
 

@@ -11,7 +11,9 @@ import ProgramRuntime
 struct ServerAddress: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "A node of the cluster, with https:// before it where it has a certificate; or several with commas between them, of which the next is asked where one is gone. (default: the variable WEIR_SERVER, or 127.0.0.1:8401)",
+            "The address of a cluster node, prefixed with https:// if it uses TLS. Separate several addresses with "
+                + "commas; if one node is unreachable, the next is tried. (default: the variable WEIR_SERVER, or "
+                + "127.0.0.1:8401)",
             valueName: "host:port,..."
         )
     )
@@ -52,7 +54,7 @@ struct ServerAddress: ParsableArguments {
         let bare = isSecure ? String(text.dropFirst(8)) : text.hasPrefix("http://") ? String(text.dropFirst(7)) : text
         guard let address = NodeAddress(bare) else {
             throw ServerAddressError(
-                description: "can't use the server '\(text)': it must be HOST:PORT, like \(Self.standard)"
+                description: "cannot use the server '\(text)': it must be HOST:PORT, like \(Self.standard)"
             )
         }
         let token = ProcessEnvironment.value(Self.tokenVariable)
@@ -78,7 +80,7 @@ struct ServerAddressError: Error, CustomStringConvertible {
 struct ServerOptions: ParsableArguments {
     @OptionGroup var address: ServerAddress
 
-    @Flag(help: "Print what the node answers, as JSON.")
+    @Flag(help: "Print the node's response as JSON.")
     var json = false
 
     init() {}
@@ -139,7 +141,7 @@ struct ServerOptions: ParsableArguments {
         } catch let error as ServerAddressError {
             throw ServerProblem(status: .refused, message: "\(error)")
         } catch {
-            let message = "can't read the node's answer: \(error); run the same weir everywhere"
+            let message = "cannot decode the node's response: \(error); use the same version of weir everywhere"
             throw ServerProblem(status: .failed, message: message)
         }
     }
@@ -163,7 +165,7 @@ extension ServerProblem {
         let detail = (try? JSONDecoder().decode(ProblemDocument.self, from: Data(answer.body)))?.detail
         self.init(
             status: [400, 422].contains(answer.status) ? .refused : .failed,
-            message: detail ?? "the node answered \(answer.status)",
+            message: detail ?? "the node responded with status \(answer.status)",
             isPassing: [429, 503].contains(answer.status),
             isMissing: answer.status == 404
         )

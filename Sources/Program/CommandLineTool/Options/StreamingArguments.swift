@@ -5,26 +5,29 @@ import ProgramRuntime
 /// The options of `weir run` that apply to streams.
 struct StreamingArguments: ParsableArguments {
     @Option(
-        help: ArgumentHelp("Keep actors and exact data here, and checkpoints for --resume.", valueName: "dir"),
+        help: ArgumentHelp(
+            "The directory for actors, the transactional store, and checkpoints for --resume.",
+            valueName: "dir"
+        ),
         transform: OptionValue.path
     )
     var state: String?
 
     @Option(
-        help: ArgumentHelp("Time from one checkpoint to the next. (default: 10s)", valueName: "time"),
+        help: ArgumentHelp("The interval between checkpoints. (default: 10s)", valueName: "time"),
         transform: TimeValue.positive
     )
     var checkpointInterval: Int64?
 
     @Option(
-        help: ArgumentHelp("Give a checkpoint up that takes longer. (default: 10min)", valueName: "time"),
+        help: ArgumentHelp("Abort a checkpoint that takes longer than this. (default: 10min)", valueName: "time"),
         transform: TimeValue.positive
     )
     var checkpointTimeout: Int64?
 
     @Option(
         help: ArgumentHelp(
-            "Let a checkpoint overtake what is on its way when it waited so long, or 'never'. (default: 10s)",
+            "Let a checkpoint overtake in-flight records after it has waited this long, or 'never'. (default: 10s)",
             valueName: "time"
         ),
         transform: TimeValue.positiveOrNever
@@ -32,44 +35,47 @@ struct StreamingArguments: ParsableArguments {
     var unalignedAfter: Int64?
 
     @Option(
-        help: ArgumentHelp("Time from the end of one checkpoint to the next at least. (default: 0)", valueName: "time"),
+        help: ArgumentHelp(
+            "The minimum pause between the end of one checkpoint and the next. (default: 0)",
+            valueName: "time"
+        ),
         transform: TimeValue.zeroOrPositive
     )
     var checkpointPause: Int64?
 
     @Option(
-        help: ArgumentHelp("Checkpoints that are kept. (default: 3)", valueName: "n"),
+        help: ArgumentHelp("The number of checkpoints to retain. (default: 3)", valueName: "n"),
         transform: TimeValue.retained
     )
     var retainedCheckpoints: Int?
 
-    @Flag(help: "Go on from the newest checkpoint in --state.")
+    @Flag(help: "Resume from the latest checkpoint in --state.")
     var resume = false
 
     @Option(
-        help: ArgumentHelp("Begin from this checkpoint, a directory checkpoint-N.", valueName: "dir"),
+        help: ArgumentHelp("Start from this checkpoint, a directory named checkpoint-N.", valueName: "dir"),
         transform: OptionValue.path
     )
     var from: String?
 
     @Option(
-        help: ArgumentHelp("Stop when nothing came for so long.", valueName: "time"),
+        help: ArgumentHelp("Stop when no input has arrived for this long.", valueName: "time"),
         transform: TimeValue.positive
     )
     var untilIdle: Int64?
 
-    @Flag(help: "On stopping fire all windows, as if time had come to its end.")
+    @Flag(help: "Fire all open windows when stopping, as if event time had ended.")
     var drain = false
 
-    @Flag(help: "With --resume, drop state that the program changed the meaning of.")
+    @Flag(help: "With --resume, drop state that is incompatible with the changed program.")
     var allowDrop = false
 
-    @Flag(help: "Deliver again what may have been delivered, instead of stopping.")
+    @Flag(help: "Redeliver output that may already have been delivered, instead of stopping.")
     var allowDuplicates = false
 
     func validate() throws {
         if self.resume, self.state == nil {
-            throw ValidationError("--resume needs --state DIR: where the checkpoints are")
+            throw ValidationError("--resume requires --state DIR, the directory that contains the checkpoints")
         }
     }
 
@@ -110,11 +116,11 @@ enum TimeValue {
     static func positive(_ text: String) throws -> Int64 {
         guard let time = TimeSpan.milliseconds(ofText: text) else {
             throw ValidationError(
-                "a time is a number and a unit, as in 500ms, 10s, 5min, 1.5h, 1d or 1w; m is minutes"
+                "a duration must be a number and a unit, as in 500ms, 10s, 5min, 1.5h, 1d or 1w; m means minutes"
             )
         }
         guard (1...Self.maximum).contains(time) else {
-            throw ValidationError("a time is from 1ms to 8784h")
+            throw ValidationError("a duration must be from 1ms to 8784h")
         }
         return time
     }
@@ -128,7 +134,7 @@ enum TimeValue {
         let (first, last) = try (
             Self.positive(String(text[..<dots.lowerBound])), Self.positive(String(text[dots.upperBound...]))
         )
-        guard first <= last else { throw ValidationError("the second time must be the longer one") }
+        guard first <= last else { throw ValidationError("the second duration must not be shorter than the first") }
         return first...last
     }
 
@@ -144,7 +150,7 @@ enum TimeValue {
 
     static func retained(_ text: String) throws -> Int {
         guard let count = Int(text), Self.retainedRange.contains(count) else {
-            throw ValidationError("the number of checkpoints is from 1 to 1000")
+            throw ValidationError("the number of checkpoints must be from 1 to 1000")
         }
         return count
     }

@@ -3,7 +3,7 @@ import Platform
 
 /// The option that makes a command poll a node and refresh its output.
 struct WatchOptions: ParsableArguments {
-    @Flag(help: "Ask again every second, until Ctrl-C.")
+    @Flag(help: "Refresh the output every second until Ctrl-C is pressed.")
     var watch = false
 
     private static let pauseMilliseconds: Int64 = 1_000

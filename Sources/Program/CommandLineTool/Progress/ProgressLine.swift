@@ -78,12 +78,16 @@ struct ProgressLine: Hashable, Sendable {
         var details = ["\(Quantity.count(snapshot.inputRecords)) in"]
         if bytesPerSecond > 0 { details[0] += " (\(Quantity.rate(bytesPerSecond: bytesPerSecond)))" }
         details.append("\(Quantity.count(snapshot.outputRecords)) out")
-        details.append(status.watermark.map { "at \(Timestamp.text($0))" } ?? "no time yet")
-        if let split = status.slowestSplit, bytesPerSecond == 0 { details.append("waits for \(split)") }
-        if let held = status.heldCount, held > 0 { details.append("\(held) splits wait for others") }
+        details.append(status.watermark.map { "watermark \(Timestamp.text($0))" } ?? "no watermark yet")
+        if let split = status.slowestSplit, bytesPerSecond == 0 { details.append("waiting for \(split)") }
+        if let held = status.heldCount, held > 0 { details.append("\(held) splits waiting for others") }
         if let late = status.lateRecords, late > 0 { details.append("\(Quantity.count(late)) late") }
-        if let percent = status.sourcePressure, percent > 0 { details.append("\(percent) % held back by the windows") }
-        if let percent = status.windowPressure, percent > 0 { details.append("\(percent) % held back by the sink") }
+        if let percent = status.sourcePressure, percent > 0 {
+            details.append("\(percent) % backpressure from the windows")
+        }
+        if let percent = status.windowPressure, percent > 0 {
+            details.append("\(percent) % backpressure from the sink")
+        }
         if let number = status.checkpoint {
             let age = Quantity.estimate(.milliseconds(status.checkpointAge ?? 0))
             details.append("checkpoint \(number) \(age) ago, \(Quantity.bytes(status.checkpointBytes ?? 0))")

@@ -138,10 +138,10 @@ final class RunReporter: RunObserver {
     func stopNote(_ streaming: StreamingOptions) -> String {
         let running = self.state.withLock { $0.running }
         guard running.contains(where: { $0.snapshot().stream != nil }) else { return "cancelling" }
-        if streaming.drains { return "stopping: all windows are fired" }
+        if streaming.drains { return "stopping after firing all windows" }
         return streaming.stateDirectory == nil
-            ? "stopping: open windows are lost, as no --state says where to keep them"
-            : "stopping behind a last checkpoint, a savepoint"
+            ? "stopping; open windows are lost because no --state directory was given"
+            : "stopping after a final checkpoint (savepoint)"
     }
 
     /// Returns the progress of the running jobs, in order of starting.

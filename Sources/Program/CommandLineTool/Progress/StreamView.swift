@@ -49,7 +49,7 @@ struct StreamView: Hashable, Sendable {
         let (keys, bytes) = (Quantity.count(self.state.keys), Quantity.bytes(self.state.bytes))
         let disk = self.state.diskBytes > 0 ? ", \(Quantity.bytes(self.state.diskBytes)) on disk" : ""
         lines.append(self.row("windows", "\(keys) keys, \(bytes)\(disk)"))
-        lines.append(self.row("held back", self.pressure))
+        lines.append(self.row("blocked", self.pressure))
         if status.checkpointInterval != nil { lines.append(self.row("checkpoint", self.checkpoint)) }
         if let problems = self.problems { lines.append(self.row("problems", problems, isWarning: true)) }
         for text in [status.warning, status.checkpointProblem].compactMap(\.self) {
@@ -73,7 +73,7 @@ struct StreamView: Hashable, Sendable {
     }
 
     private static func flow(_ records: Int64?, _ perSecond: Int64?) -> String {
-        "\(Quantity.count(records ?? 0)) records, \(Quantity.count(perSecond ?? 0)) a second"
+        "\(Quantity.count(records ?? 0)) records, \(Quantity.count(perSecond ?? 0)) per second"
     }
 
     private var input: String {
@@ -90,13 +90,13 @@ struct StreamView: Hashable, Sendable {
         return text + self.holder
     }
 
-    private var holder: String { self.status.slowestSplit.map { "; \($0) is last" } ?? "" }
+    private var holder: String { self.status.slowestSplit.map { "; the slowest split is \($0)" } ?? "" }
 
     private var splits: String? {
         guard let count = self.status.splitCount, count > 0 else { return nil }
         var parts = ["\(count)"]
         if let idle = self.status.idleCount, idle > 0 { parts.append("\(idle) idle") }
-        if let held = self.status.heldCount, held > 0 { parts.append("\(held) wait for the others") }
+        if let held = self.status.heldCount, held > 0 { parts.append("\(held) waiting for the others") }
         if let lag = self.status.lagRecords, lag > 0 { parts.append("\(Quantity.count(lag)) records to read") }
         return parts.joined(separator: ", ")
     }

@@ -39,9 +39,11 @@ enum ActorReport {
             let known = Set(rows.map { $0[0] })
             for actor in self.elements(of: members["longest"]).map({ self.members(of: $0) }) {
                 let key = self.json(actor["key"])
-                if !known.contains(key) { rows.append([key, self.json(actor["letters"]), "not begun yet"]) }
+                if !known.contains(key) { rows.append([key, self.json(actor["letters"]), "not started yet"]) }
             }
-            let end = (members["next"] ?? members["hasMore"]) == nil ? "" : "and more; name a key to see one of them\n"
+            let end =
+                (members["next"] ?? members["hasMore"]) == nil
+                ? "" : "more actors exist; specify a key to show one of them\n"
             return TextTable.text([["KEY", "WAITING", "STATE"]] + rows) + end
         }
         var rows = [
@@ -56,7 +58,7 @@ enum ActorReport {
             let letter = self.members(of: letter)
             let text = "\(self.json(letter["message"])): \(letter["reason"]?.text.string ?? "")"
             rows += text.split(separator: "\n").enumerated().map {
-                [$0.offset == 0 ? "not taken" : "", String($0.element)]
+                [$0.offset == 0 ? "dead letter" : "", String($0.element)]
             }
         }
         return TextTable.text(rows)
@@ -97,19 +99,20 @@ enum ActorReport {
                 // The log does not contain the mailboxes of transient actors.
                 let busiest = types.max { $0["letters"]?.integer ?? 0 < $1["letters"]?.integer ?? 0 }
                 if let busiest, busiest["letters"]?.integer ?? 0 > 0 {
-                    let line = "most messages wait for \(self.name(of: busiest)): \(self.messages(busiest["letters"]))"
+                    let line =
+                        "\(self.name(of: busiest)) has the most queued messages: \(self.messages(busiest["letters"]))"
                     return ([line], hasWorst ? worst?["type"]?.text.string : nil)
                 }
-                let others = hasWorst ? "" : ", and actors took all that came"
-                return (["no message waits\(others)"], hasWorst ? worst?["type"]?.text.string : nil)
+                let others = hasWorst ? "" : ", and there are no dead letters"
+                return (["no messages are queued\(others)"], hasWorst ? worst?["type"]?.text.string : nil)
             }
             var lines = [
-                "the longest mailbox is that of \(self.name(of: longest)): \(self.messages(longest["letters"]))"
+                "\(self.name(of: longest)) has the longest mailbox: \(self.messages(longest["letters"]))"
             ]
             if let oldest = members["oldest"].map({ self.members(of: $0) }) {
                 let name = self.name(of: oldest)
                 let owner = name == self.name(of: longest) ? "it" : name
-                lines.append("the oldest message waits for \(owner): \(self.json(oldest["oldest"]))")
+                lines.append("the oldest message is queued for \(owner): \(self.json(oldest["oldest"]))")
             }
             return (lines, hasWorst ? worst?["type"]?.text.string : nil)
         } ?? ([], nil)
@@ -126,7 +129,7 @@ enum ActorReport {
             guard let most = counts.values.max(), let reason = reasons.first(where: { counts[$0] == most }) else {
                 return nil
             }
-            return "\(type) didn't take \(self.messages(members["count"])), most of them as: \(reason)"
+            return "\(type) failed to process \(self.messages(members["count"])); the most common reason is: \(reason)"
         } ?? nil
     }
 

@@ -21,8 +21,8 @@ struct ActorStoryReport {
         guard let finding = self.search.finding else { return self.praise }
         let when =
             finding.seed == nil
-            ? ", though nothing disturbs it. What happened:"
-            : " in run \(self.search.runCount). The shortest way there:"
+            ? " even without injected faults. The sequence of events:"
+            : " in run \(self.search.runCount). The shortest sequence of events:"
         var lines = [finding.failure.title + when, ""]
         for (number, event) in finding.story.enumerated() {
             let place = "\(number + 1)"
@@ -32,16 +32,16 @@ struct ActorStoryReport {
         lines.append("")
         lines += self.end(of: finding.failure).split(separator: "\n").map { "      \($0)" }
         if let seed = finding.seed {
-            lines += ["", "again: weir sim \(self.path) --seed \(seed) --runs 1\(self.flags)"]
+            lines += ["", "to reproduce: weir sim \(self.path) --seed \(seed) --runs 1\(self.flags)"]
         }
         return lines.joined(separator: "\n") + "\n"
     }
 
     private var praise: String {
-        var text = "\(self.search.runCount) runs, and nothing went wrong\n"
+        var text = "\(self.search.runCount) runs, no failures\n"
         if let refusal = self.search.refusal {
-            text = "\(self.search.runCount) runs, and no invariant broke\n"
-            text += "in \(self.search.refusalCount) of them a message failed; the first: \(refusal)\n"
+            text = "\(self.search.runCount) runs, no invariant violations\n"
+            text += "a message failed in \(self.search.refusalCount) of them; the first failure: \(refusal)\n"
         }
         if self.search.failsEveryRun {
             text +=
@@ -49,7 +49,9 @@ struct ActorStoryReport {
         }
         guard self.search.cutCount > 0 else { return text }
         let count = self.search.cutCount == self.search.runCount ? "all" : "\(self.search.cutCount)"
-        return text + "\(count) of them were ended after \(SimulatedActors.changesLimit) changes: the program goes on\n"
+        return text
+            + "\(count) of them were stopped after \(SimulatedActors.changesLimit) changes, while the program was "
+            + "still running\n"
     }
 
     /// Returns a description of the state at the end of the failing run.
@@ -57,12 +59,12 @@ struct ActorStoryReport {
         switch failure {
         case .broken(let invariant, nil):
             let words = (self.conditions[invariant] ?? invariant).split { $0.isWhitespace }
-            return "now this is false: \(words.joined(separator: " "))"
+            return "this condition is now false: \(words.joined(separator: " "))"
         case .broken(_, let reason?), .program(let reason): return reason
         case .endless(_, let steps):
             return
-                "after \(Quantity.exact(steps)) steps it hasn't come to an end: is there an endless loop or recursion?"
-        case .stuck: return "now the program waits for an answer, and nobody has anything to do"
+                "it has not finished after \(Quantity.exact(steps)) steps; is there an infinite loop or recursion?"
+        case .stuck: return "the program is now waiting for a reply, but all actors are idle"
         }
     }
 
@@ -96,11 +98,11 @@ extension SimulatedActors.Failure {
     /// A short description of the failure.
     fileprivate var title: String {
         switch self {
-        case .broken(let invariant, nil): "\(invariant) doesn't hold"
-        case .broken(let invariant, _): "\(invariant) can't be checked"
-        case .stuck: "the program waits for ever"
+        case .broken(let invariant, nil): "\(invariant) does not hold"
+        case .broken(let invariant, _): "\(invariant) cannot be checked"
+        case .stuck: "the program waits forever"
         case .program: "the program fails"
-        case .endless(let actor, _): "\(actor) works for ever on a message"
+        case .endless(let actor, _): "\(actor) never finishes processing a message"
         }
     }
 }

@@ -18,7 +18,7 @@ struct CheckpointReport {
         let kind = self.manifest.isSavepoint ? "savepoint" : "checkpoint"
         let when = Timestamp.text(self.manifest.createdAt)
         let own = self.manifest.ownBlobs.reduce(0) { $0 + $1.storedByteCount }
-        let sizes = "\(Quantity.bytes(self.storedBytes)), of which \(Quantity.bytes(own)) its own"
+        let sizes = "\(Quantity.bytes(self.storedBytes)), of which \(Quantity.bytes(own)) new"
         return "\(self.manifest.number)  \(kind)  \(when)  \(sizes)"
     }
 
@@ -36,11 +36,11 @@ struct CheckpointReport {
         let named = Set(manifest.operators.keys)
         for id in Set(manifest.pieces.map(\.owner.operatorID)).subtracting(named).sorted() {
             let own = manifest.ownBlobs.filter { $0.owner.operatorID == id }
-            lines.append("  \(id): on its way when the checkpoint overtook it, \(Self.size(own))")
+            lines.append("  \(id): in-flight records that the checkpoint overtook, \(Self.size(own))")
         }
         lines.append("  source: \(manifest.splits.count) splits")
         for split in manifest.splits {
-            let state = split.isFinished ? "read to its end" : "at \(split.position), \(Self.time(split.latest))"
+            let state = split.isFinished ? "fully read" : "at \(split.position), \(Self.time(split.latest))"
             lines.append("    \(split.name): \(state)")
         }
         if !manifest.deliveries.isEmpty {
@@ -57,11 +57,13 @@ struct CheckpointReport {
         let own = self.manifest.ownBlobs.filter { $0.owner.operatorID == id }
         let all = self.manifest.blobs.filter { $0.owner.operatorID == id }
         let shared = all.filter { $0.checkpoint != self.manifest.number }
-        var lines = ["    \(Quantity.exact(keys)) keys in \(pieces.count) pieces"]
-        lines.append("    written for it: \(Self.size(own))")
+        var lines = ["    \(Quantity.exact(keys)) keys in \(pieces.count) chunks"]
+        lines.append("    newly written: \(Self.size(own))")
         if !shared.isEmpty {
             let from = Set(shared.map(\.checkpoint)).sorted().map(String.init).joined(separator: ", ")
-            lines.append("    \(self.manifest.isSavepoint ? "copied" : "shared"): \(Self.size(shared)), of \(from)")
+            lines.append(
+                "    \(self.manifest.isSavepoint ? "copied" : "shared"): \(Self.size(shared)), from checkpoint \(from)"
+            )
         }
         return lines
     }
@@ -112,8 +114,8 @@ struct CheckpointReport {
 
     private static func time(_ milliseconds: Int64) -> String {
         switch milliseconds {
-        case .min: "no time yet"
-        case .max: "the end"
+        case .min: "no watermark yet"
+        case .max: "end of time"
         default: Timestamp.text(milliseconds)
         }
     }

@@ -34,8 +34,8 @@ struct CombinerReport: Sendable {
         return Diagnostic(
             .error,
             "combiner-law",
-            "the combiner of \(self.job) can't stand for the values it combines: \(found.text)",
-            help: "a combiner may run any number of times, also none, also on its own results; "
+            "the combiner of \(self.job) can change the job's result: \(found.text)",
+            help: "a combiner may run any number of times, including zero, and may be applied to its own results; "
                 + "--seed \(self.seed) repeats this search",
             at: self.range
         )
@@ -45,14 +45,14 @@ struct CombinerReport: Sendable {
     var note: String? {
         switch self.outcome {
         case .absent: return "job \(self.job) has no combiner"
-        case .known(let builtin): return "job \(self.job): the combiner \(builtin.name) is known to be right"
+        case .known(let builtin): return "job \(self.job): the combiner \(builtin.name) is known to be correct"
         case .arbitrary(let builtin):
-            return "job \(self.job): the combiner \(builtin.name) keeps one of the values, whichever comes "
-                + "\(builtin.name); that is right where any of them will do"
+            return "job \(self.job): the combiner \(builtin.name) keeps only the value that arrives \(builtin.name); "
+                + "this is correct if any of the values is acceptable"
         case .tried(let verdict):
             guard verdict.counterexample == nil else { return nil }
             guard !verdict.shapes.isEmpty else { return self.note(of: verdict.refused) }
-            let unreduced = verdict.triesReduce ? "" : "; its reduce takes none of them and wasn't tried"
+            let unreduced = verdict.triesReduce ? "" : "; its reduce function accepts none of them and was not tested"
             return "job \(self.job): no counter-example to its combiner among "
                 + "\(Quantity.exact(Int64(verdict.sampleCount))) samples of \(verdict.shapes.joined(separator: ", ")) "
                 + "(seed \(self.seed); floats are compared to nine digits)\(unreduced)"
@@ -61,10 +61,9 @@ struct CombinerReport: Sendable {
 
     private func note(of refused: [RefusedShape]) -> String {
         let tries = refused.map { "\n  \($0.name): \($0.failure.code.message(evaluating: "the combiner"))" }.joined()
-        return "job \(self.job): its combiner wasn't tried: what the map emits can't be seen, and it takes none of the "
-            + "values that were made up:\(tries)\n"
-            + "help: emit a value whose shape is written in :map, such as (emit key [(parse-int a) 1]), or compare "
-            + "with a run without :combiner"
+        return "job \(self.job): its combiner was not tested, because the shape of the values that the map emits is "
+            + "unknown and the combiner rejects all generated values:\(tries)\nhelp: emit a value whose shape is "
+            + "visible in :map, such as (emit key [(parse-int a) 1]), or compare with a run without :combiner"
     }
 
     func json(_ source: SourceFile) -> JSONValue {
@@ -121,13 +120,13 @@ extension CombinerCounterexample {
         let failure = self.failure?.code.message(evaluating: "the combiner") ?? ""
         let found = self.found?.sourceText ?? (failure.isEmpty ? "nothing" : "an error (\(failure))")
         return switch self.law {
-        case .total: "it fails on values among \(all), which reduce takes: \(failure)"
-        case .order: "it makes \(expected) of \(all), but \(found) of them in another order"
-        case .parts: "it makes \(expected) of \(all), but \(found) when \(first) and \(second) are combined first"
-        case .again: "it makes \(expected) of \(first), but \(found) of that result"
+        case .total: "it fails on some of the values \(all), which reduce accepts: \(failure)"
+        case .order: "it returns \(expected) for \(all), but \(found) for the same values in another order"
+        case .parts: "it returns \(expected) for \(all), but \(found) when \(first) and \(second) are combined first"
+        case .again: "it returns \(expected) for \(first), but \(found) when applied to that result"
         case .mixed:
-            "it makes \(expected) of \(Constant.list([self.first[0]] + self.second).sourceText), "
-                + "but \(found) when \(self.first[0].sourceText) was combined alone before"
+            "it returns \(expected) for \(Constant.list([self.first[0]] + self.second).sourceText), but \(found) when "
+                + "\(self.first[0].sourceText) is first combined on its own"
         case .reduce:
             "reduce emits \(expected) for \(all), but \(found) when \(first)"
                 + (self.combinesSecond ? " and \(second)" : "") + " are combined first"

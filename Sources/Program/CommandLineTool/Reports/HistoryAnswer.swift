@@ -14,7 +14,7 @@ struct HistoryAnswer {
     ///
     /// `end` is nil if there was no response.
     static func lines(_ start: Int64, _ end: Int64?) -> String {
-        "lines \(start) " + (end.map { "to \($0)" } ?? "on, without an answer")
+        "lines \(start) " + (end.map { "to \($0)" } ?? "onwards, no response")
     }
 }
 

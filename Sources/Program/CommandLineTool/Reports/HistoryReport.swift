@@ -30,11 +30,13 @@ struct HistoryReport {
         switch self.verdict {
         case .linearizable: return "linearizable: \(size)"
         case .unknown:
-            return "unknown: \(size); the search of a key was given up after \(stepLimit) steps (--steps allows more)"
+            return "unknown: \(size); the search for one key was aborted after \(stepLimit) steps (raise the limit "
+                + "with --steps)"
         case .notLinearizable(let part):
             let key = part.first.map { self.keys[$0.key] } ?? "?"
             let lines = part.map { "  " + self.line(of: $0) }
-            return (["not linearizable: \(size); of key \(key) no order explains these \(part.count)"] + lines)
+            return
+                (["not linearizable: \(size); these \(part.count) operations on key \(key) have no valid order"] + lines)
                 .joined(separator: "\n")
         }
     }
@@ -64,7 +66,8 @@ struct HistoryReport {
             case .read(let value): "reads \(value.map { self.values[Int($0)] } ?? "?")"
             case .write(let value): "writes \(self.values[Int(value)])"
             case .compareAndSet(let expected, let new, let isDone):
-                "sets \(self.values[Int(new)]) for \(self.values[Int(expected)])\(isDone == nil ? ", perhaps" : "")"
+                "compares with \(self.values[Int(expected)]) and sets "
+                    + "\(self.values[Int(new)])\(isDone == nil ? ", perhaps" : "")"
             }
         let lines = HistoryAnswer.lines(operation.invokedAt, operation.returnedAt)
         return "\(lines): process \(self.processes[operation.client]) \(what)"

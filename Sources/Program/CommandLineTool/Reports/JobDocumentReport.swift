@@ -105,7 +105,7 @@ struct JobDocumentReport {
         let output = PlainText.line(job.output)
         var text = "  \(name): \(job.state), \(job.outputRecords) records in \(output), \(job.seconds) s"
         guard let count = job.rejectedRecords, count > 0 else { return text }
-        text += "\n  \(name): \(count) records were rejected, such as"
+        text += "\n  \(name): \(count) records were rejected, for example:"
         for example in job.rejectedExamples ?? [] { text += "\n    \(PlainText.line(example))" }
         return text
     }

@@ -20,7 +20,7 @@ struct JobReport: Sendable {
         switch summary.state {
         case .finished: lines.append("\(summary.name) finished in \(time)")
         case .cancelled where summary.stream != nil:
-            lines.append("\(summary.name) was stopped after \(time); what it wrote stays, open windows are lost")
+            lines.append("\(summary.name) was stopped after \(time); its output is kept, but open windows are lost")
         case .cancelled: lines.append("\(summary.name) was cancelled after \(time); it left no output")
         default: lines.append("\(summary.name) failed after \(time): \(summary.failure)")
         }
@@ -30,7 +30,7 @@ struct JobReport: Sendable {
         lines.append(self.row("time", "\(time), \(Quantity.duration(self.usage.processorTime)) of CPU"))
         let resident = Quantity.memory(self.usage.residentBytesPeak)
         let anonymous = Quantity.memory(self.usage.anonymousBytesPeak)
-        lines.append(self.row("memory", "at most \(resident) resident, \(anonymous) of it anonymous"))
+        lines.append(self.row("memory", "peak \(resident) resident, \(anonymous) of it anonymous"))
         if let stream = summary.stream { lines += self.rows(of: stream) }
         if summary.spilledRuns > 0 { lines.append(self.row("spilled", self.spilled)) }
         if summary.rejectedRecords > 0 { lines += self.rejected }
@@ -52,7 +52,7 @@ struct JobReport: Sendable {
     }
 
     private func rows(of stream: StreamFigures) -> [String] {
-        var lines = [self.row("windows", "\(Quantity.exact(stream.firings)) results of keys")]
+        var lines = [self.row("windows", "\(Quantity.exact(stream.firings)) per-key results")]
         let late = stream.status.lateRecords ?? 0
         if late > 0 {
             let cause = stream.lateCause.map { "; \($0)" } ?? ""
@@ -60,7 +60,7 @@ struct JobReport: Sendable {
         }
         if stream.completedCheckpoints > 0 || stream.abandonedCheckpoints > 0 {
             var text = "\(Quantity.exact(stream.completedCheckpoints)) complete"
-            if stream.abandonedCheckpoints > 0 { text += ", \(Quantity.exact(stream.abandonedCheckpoints)) given up" }
+            if stream.abandonedCheckpoints > 0 { text += ", \(Quantity.exact(stream.abandonedCheckpoints)) aborted" }
             if let newest = stream.status.checkpoint { text += "; the newest is \(newest)" }
             lines.append(self.row("checkpoints", text))
         }

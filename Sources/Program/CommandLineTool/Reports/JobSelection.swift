@@ -63,7 +63,9 @@ struct JobSelection {
         var text = MarkedText()
         let hidden = matching - shown.count
         if hidden > 0 {
-            text.add("\(hidden) older \(hidden == 1 ? "one is" : "ones are") left out: --last \(matching) shows all")
+            text.add(
+                "\(hidden) older \(hidden == 1 ? "job is" : "jobs are") not shown; use --last \(matching) to show all"
+            )
         }
         text.add(lines[0])
         for (job, line) in zip(shown, lines.dropFirst()) {

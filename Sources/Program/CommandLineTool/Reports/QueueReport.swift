@@ -37,7 +37,7 @@ struct QueueReport {
         let what =
             switch operation.action {
             case .enqueue(let value): "enqueues \(self.values.text(of: value))"
-            case .dequeue(let value): value.map { "dequeues \(self.values.text(of: $0))" } ?? "finds nothing"
+            case .dequeue(let value): value.map { "dequeues \(self.values.text(of: $0))" } ?? "finds the queue empty"
             }
         let lines = HistoryAnswer.lines(operation.invokedAt, operation.returnedAt)
         let queue = self.keys.count > 1 ? " in \(self.keys[operation.queue])" : ""
@@ -71,14 +71,14 @@ extension QueueAnomaly {
     /// A sentence that describes the anomaly.
     fileprivate var finding: String {
         switch self {
-        case .invented: "it was dequeued before anybody had asked to enqueue it"
-        case .doubled: "it was enqueued once, and dequeued twice"
+        case .invented: "the value was dequeued before any process had tried to enqueue it"
+        case .doubled: "the value was enqueued once but dequeued twice"
         case .lost(_, let witness):
             witness.action == .dequeue(nil)
-                ? "it was acknowledged and never dequeued, and the queue was empty afterwards"
-                : "it was acknowledged and never dequeued, and a later one was"
-        case .overtaken: "it was enqueued before another one, and dequeued after it"
-        case .missed: "a dequeue found nothing, although the queue was never empty since this came"
+                ? "the value was acknowledged but never dequeued, and the queue was later found empty"
+                : "the value was acknowledged but never dequeued, although a later value was dequeued"
+        case .overtaken: "the value was enqueued before another value but dequeued after it"
+        case .missed: "a dequeue found nothing, although the queue had never been empty since this value was enqueued"
         }
     }
 

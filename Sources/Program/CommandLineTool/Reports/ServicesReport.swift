@@ -79,7 +79,7 @@ struct ServicesReport {
             guard let since = breaker.openSince else { continue }
             let trial =
                 breaker.state == "open"
-                ? "; the next trial is in \((breaker.nextTrialMilliseconds + 999) / 1_000) s" : ""
+                ? "; the next trial call is in \((breaker.nextTrialMilliseconds + 999) / 1_000) s" : ""
             let story =
                 breaker.consecutiveFailures == 0
                 ? ""

@@ -35,7 +35,7 @@ struct TraceReport {
 
     func text(of job: String) -> String {
         guard !self.roots.isEmpty else {
-            return "trace \(self.trace) of \(job): no node remembers a span of it\n"
+            return "trace \(self.trace) of \(job): no node has any of its spans\n"
         }
         let rows = self.rows(of: self.roots, depth: 0)
         let title = "trace \(self.trace) of \(job), \(Self.duration(self.end - self.start))\n"
@@ -48,7 +48,7 @@ struct TraceReport {
         var rows: [[String]] = []
         for (index, span) in spans.enumerated() {
             if hiddenCount > 0, index == Self.firstCount {
-                rows.append(["", "", "", "\(indentation)… \(hiddenCount) more: --all shows them", "", ""])
+                rows.append(["", "", "", "\(indentation)… \(hiddenCount) more; use --all to show them", "", ""])
             }
             guard hiddenCount == 0 || !(Self.firstCount..<Self.firstCount + hiddenCount).contains(index) else {
                 continue

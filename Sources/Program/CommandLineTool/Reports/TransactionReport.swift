@@ -46,7 +46,7 @@ struct TransactionReport {
             let line = "  \(self.place(of: step.transaction)) \(self.operations(of: step.transaction, keys))"
             guard let reason = step.reason else { return [line] }
             let next = index == anomaly.steps.count - 1 ? "first" : "next"
-            return [line, "    comes before the \(next), which \(self.text(of: reason))"]
+            return [line, "    precedes the \(next), which \(self.text(of: reason))"]
         }
         return (["\(anomaly.term): \(self.finding(of: anomaly))"] + steps).joined(separator: "\n")
     }
@@ -54,29 +54,31 @@ struct TransactionReport {
     /// Returns a sentence that describes the anomaly.
     private func finding(of anomaly: TransactionAnomaly) -> String {
         switch anomaly {
-        case .garbageRead(let value, _): "\(self.text(of: value)) was read, and nobody appended it"
-        case .duplicateAppend(let value, _): "\(self.text(of: value)) was appended once, and read twice in one list"
-        case .abortedRead(let value, _, _): "\(self.text(of: value)) was read, and its transaction was refused"
+        case .garbageRead(let value, _): "\(self.text(of: value)) was read, but no transaction appended it"
+        case .duplicateAppend(let value, _):
+            "\(self.text(of: value)) was appended once, but appears twice in a list that was read"
+        case .abortedRead(let value, _, _): "\(self.text(of: value)) was read, but its transaction was aborted"
         case .dirtyUpdate(let value, _, let next, _):
-            "\(self.values.text(of: next.value)) was appended behind \(self.text(of: value)), whose transaction was refused"
+            "\(self.values.text(of: next.value)) was appended after \(self.text(of: value)), whose transaction was "
+                + "aborted"
         case .intermediateRead(let value, _, _):
-            "\(self.text(of: value)) was read without what the same transaction appended behind it"
+            "\(self.text(of: value)) was read without the value that the same transaction appended after it"
         case .incompatibleOrder(let key, _):
-            "two lists of \(self.keys[key]) were read, and neither is the beginning of the other"
+            "two lists were read from \(self.keys[key]), and neither is a prefix of the other"
         case .internalInconsistency(let key, _):
-            "a transaction saw something else in \(self.keys[key]) than it had read or appended there itself"
-        case .lostAppend(let value, _, _): "\(self.text(of: value)) was acknowledged, and is missing afterwards"
-        case .cycle: "each of these comes before the next, and the last before the first"
+            "a transaction's read of \(self.keys[key]) contradicts its own earlier reads or appends"
+        case .lostAppend(let value, _, _): "\(self.text(of: value)) was acknowledged, but is missing from a later read"
+        case .cycle: "these transactions form a cycle: each precedes the next, and the last precedes the first"
         }
     }
 
     private func text(of reason: Dependency) -> String {
         switch reason {
         case .write(let value, let next):
-            "appended \(self.values.text(of: next)) behind its \(self.text(of: value))"
+            "appended \(self.values.text(of: next)) after its \(self.text(of: value))"
         case .read(let value): "read its \(self.text(of: value))"
-        case .antiDependency(let value): "appended \(self.text(of: value)), where it wasn't yet read"
-        case .realTime: "was asked for after its answer"
+        case .antiDependency(let value): "appended \(self.text(of: value)), which the earlier one did not see"
+        case .realTime: "was invoked after the earlier one had returned"
         }
     }
 
@@ -103,7 +105,7 @@ struct TransactionReport {
         }
         let rest = operations.count - shown.count
         let isRefused = self.history.transactions[number].outcome == .refused
-        return (texts + (rest > 0 ? ["and \(rest) more"] : []) + (isRefused ? ["and is refused"] : []))
+        return (texts + (rest > 0 ? ["and \(rest) more"] : []) + (isRefused ? ["and is aborted"] : []))
             .joined(separator: ", ")
     }
 

@@ -129,10 +129,10 @@ struct ActorRoutes {
         guard row != nil || member != nil || mailbox.count > 0 || !deadLetters.isEmpty else {
             throw Problem(
                 .notFound,
-                "can't find the actor \(address.type) of \(address.program): it has neither a state nor messages; "
+                "cannot find the actor \(address.type) of \(address.program): it has neither a state nor messages; "
                     + (address.key == nil
                         ? "add /KEY to the path unless it is a singleton"
-                        : "no message has started the actor of this key, or it has stopped")
+                        : "no message has started an actor with this key, or the actor has stopped")
             )
         }
         let record = row.flatMap { try? ActorRecord($0.value) }
@@ -220,7 +220,8 @@ struct ActorRoutes {
         guard let answer else {
             throw Problem(
                 .gatewayTimeout,
-                "\(address.type) hasn't answered within \(TimeSpan.text(of: wait)); it has the message, and may answer later"
+                "\(address.type) did not reply within \(TimeSpan.text(of: wait)); the message was delivered, and it "
+                    + "may still reply later"
             )
         }
         // Keep the reply of an idempotent request, so that a retry with the same Idempotency-Key gets it too.

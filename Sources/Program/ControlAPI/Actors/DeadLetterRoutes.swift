@@ -118,8 +118,10 @@ extension DataAccess {
         }
         let candidates = programs.candidates
         guard candidates.count == 1 else {
-            let names = candidates.isEmpty ? "none has actors yet" : "there are \(candidates.joined(separator: ", "))"
-            throw Problem(.badRequest, "can't know which program is meant: add program=NAME; \(names)")
+            let names =
+                candidates.isEmpty
+                ? "no program has actors yet" : "the candidates are \(candidates.joined(separator: ", "))"
+            throw Problem(.badRequest, "cannot determine the program; add program=NAME; \(names)")
         }
         return candidates[0]
     }

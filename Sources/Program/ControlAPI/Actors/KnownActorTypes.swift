@@ -34,13 +34,13 @@ final class KnownActorTypes: Sendable {
             let names = outlines.map(\.name).joined(separator: ", ")
             return Problem(
                 .notFound,
-                "can't send the message: \(address.program) has no actors \(address.type), but \(names)"
+                "cannot send the message: \(address.program) has no actor type \(address.type); its types are \(names)"
             )
         }
         guard let placement = outline.placement, (placement == .singleton) != (address.key == nil) else { return nil }
         let advice =
-            placement == .singleton ? "is a singleton: leave the key out" : "has many actors: add /KEY to the path"
-        return Problem(.badRequest, "can't send the message: \(address.type) \(advice)")
+            placement == .singleton ? "is a singleton; omit the key" : "has one actor per key; add /KEY to the path"
+        return Problem(.badRequest, "cannot send the message: \(address.type) \(advice)")
     }
 
     private func outlines(of program: String, _ row: DataStore.Row) -> [ActorOutline]? {

@@ -19,10 +19,10 @@ enum LetterText {
         in arena: inout Arena
     ) throws -> [UInt8] {
         guard question == nil || !message.has(.list) || message.count > 0 else {
-            throw Problem(.badRequest, #"can't send an empty message: it needs a name, as in ["add", 5]"#)
+            throw Problem(.badRequest, #"cannot send an empty message: it needs a name, as in ["add", 5]"#)
         }
         guard let target = address.value(in: &arena), let message = self.named(message, in: &arena) else {
-            throw Problem(.contentTooLarge, "can't send the message: it is too large")
+            throw Problem(.contentTooLarge, "cannot send the message: it is too large")
         }
         do throws(EvaluationError) {
             guard let question else {
@@ -41,7 +41,7 @@ enum LetterText {
         } catch {
             // Remove the function name, which is meant for errors in programs.
             let reason = error.code.message.trimmingPrefix("!: ").trimmingPrefix("?: ")
-            throw Problem(.badRequest, "can't send the message: \(reason)")
+            throw Problem(.badRequest, "cannot send the message: \(reason)")
         }
     }
 

@@ -112,7 +112,7 @@ struct DataAccess: Sendable {
             }
             await self.node.waitForChange(of: Self.group, milliseconds: Self.lookMilliseconds)
         }
-        let reason = "can't copy the data: this node is behind the others; try again, or ask another"
+        let reason = "cannot copy the data: this node lags behind the others; retry, or use another node"
         throw Problem(.serviceUnavailable, reason)
     }
 
@@ -142,7 +142,7 @@ struct DataAccess: Sendable {
             guard let other = voters.first, !voters.contains(where: { $0.id == status.node }) else { return nil }
             return Problem(
                 .temporaryRedirect,
-                "this node has no copy of the data; ask \(other.http), which has one",
+                "this node has no replica of the data; send the request to \(other.http), which has one",
                 headers: [.location: "//\(other.http)"]
             )
         }
@@ -151,7 +151,7 @@ struct DataAccess: Sendable {
 
 extension Problem {
     static var otherVersions: Problem {
-        Problem(.internalServerError, "can't read the answer: nodes of different versions are at work")
+        Problem(.internalServerError, "cannot decode the response: the nodes are running different versions")
     }
 
     /// Creates the error response for an unsuccessful outcome.
@@ -160,12 +160,14 @@ extension Problem {
         case .full:
             self.init(
                 HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage"),
-                "can't store it: a map, a queue or the actors of a program may have 1 GiB, and all together 8 GiB; remove something"
+                "cannot store the data: the limit is 1 GiB for each map, each queue and the actors of each program, "
+                    + "and 8 GiB in total; remove some data"
             )
         case .conflict:
             self.init(
                 .conflict,
-                "can't do it: others changed what it reads, again and again; nothing was done; send the request again"
+                "the transaction was aborted after repeated conflicts with other writes; nothing was changed; retry "
+                    + "the request"
             )
         default: self = .otherVersions
         }

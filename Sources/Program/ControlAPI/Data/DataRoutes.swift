@@ -50,7 +50,7 @@ struct DataRoutes {
     private func remove(_ space: String) async throws -> Response {
         let bytes = try await self.data.copy().bytes[space] ?? 0
         guard bytes > 0 else {
-            throw Problem(.notFound, "can't remove '\(space)': there is no such space; 'weir data' lists them")
+            throw Problem(.notFound, "cannot remove '\(space)': there is no such space; 'weir data' lists them")
         }
         // Remove a large space in several steps, so that it does not block other clients.
         let stepCount = min(DataKey.bucketCount, 1 + bytes / Self.removedBytes)
@@ -90,7 +90,8 @@ struct DataRoutes {
         guard operations.count < DataTransaction.portionLimit else {
             throw Problem(
                 .contentTooLarge,
-                "can't take \(operations.count) lines at once: send less than \(DataTransaction.portionLimit)"
+                "cannot restore \(operations.count) lines in one request; send fewer than "
+                    + "\(DataTransaction.portionLimit)"
             )
         }
         let clock = self.data.node.configuration.clock.millisecondsSince1970

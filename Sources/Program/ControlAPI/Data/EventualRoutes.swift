@@ -18,7 +18,7 @@ struct EventualRoutes {
             guard let reply else {
                 throw Problem(
                     .badRequest,
-                    "can't read the body: this path is for 'weir eval'; run the same weir as the nodes"
+                    "cannot decode the body: this path is for 'weir eval'; use the same version of weir as the nodes"
                 )
             }
             return Response(

@@ -47,7 +47,10 @@ struct LogRoutes {
     }
 
     private static var unreadable: Problem {
-        Problem(.badRequest, "can't read the body: this path is for 'weir eval'; run the same weir as the nodes")
+        Problem(
+            .badRequest,
+            "cannot decode the body: this path is for 'weir eval'; use the same version of weir as the nodes"
+        )
     }
 
     private static func response(_ bytes: [UInt8]) -> Response {

@@ -161,7 +161,8 @@ struct MapRoutes {
     static var longName: Problem {
         Problem(
             .badRequest,
-            "can't use this name or key: a name has from 1 to about 100 bytes, and a key at most \(DataKey.keyBytesLimit)"
+            "invalid name or key: a name must have from 1 to about 100 bytes, and a key at most "
+                + "\(DataKey.keyBytesLimit)"
         )
     }
 
@@ -170,7 +171,7 @@ struct MapRoutes {
     }
 
     static func absence(of key: DataKey) -> Problem {
-        Problem(.notFound, "can't find the key in \(key.space): it was never set, was removed, or its time has passed")
+        Problem(.notFound, "cannot find the key in \(key.space): it was never set, was removed, or has expired")
     }
 
     // MARK: Responses

@@ -43,13 +43,13 @@ package enum PlainEntry {
             case "key": key = field
             case "value": content = field
             case "milliseconds": milliseconds = field
-            case let name: throw PlainEntryError(reason: "an entry has no \"\(name)\"")
+            case let name: throw PlainEntryError(reason: "unknown field \"\(name)\" in an entry")
             }
         }
         let isRow = space.hasPrefix(DataKey.space(ofMap: ""))
         guard let content, isRow == (key != nil), milliseconds.map({ $0.has(.integer) }) ?? true else {
             let example = isRow ? #"{"key": "ann", "value": 5}"# : #"{"value": 5}"#
-            throw PlainEntryError(reason: "an entry of \(space) looks like \(example)")
+            throw PlainEntryError(reason: "an entry of \(space) must look like \(example)")
         }
         guard let place = DataKey(space, try key.map { try ValueDocument.encodedKey($0) } ?? []) else {
             throw PlainEntryError(reason: "the key is longer than \(DataKey.keyBytesLimit) bytes")
@@ -57,7 +57,7 @@ package enum PlainEntry {
         let encoded = try ValueDocument.encoded(content)
         guard encoded.count <= DataStore.valueBytesLimit else {
             throw PlainEntryError(
-                reason: "the value would take \(encoded.count) bytes, and may take \(DataStore.valueBytesLimit)"
+                reason: "the encoded value has \(encoded.count) bytes, but the limit is \(DataStore.valueBytesLimit)"
             )
         }
         guard milliseconds.map({ $0.integer >= (isRow ? 1 : 0) }) ?? true else {

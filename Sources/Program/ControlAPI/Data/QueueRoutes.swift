@@ -74,7 +74,10 @@ struct QueueRoutes {
     private func list(_ request: Request, _ queue: DataKey) async throws -> Response {
         let text = request.uri.queryParameters.get("after") ?? "0"
         guard let number = UInt64(text) else {
-            throw Problem(.badRequest, "can't begin after '\(text)': it must be what the last answer had as next")
+            throw Problem(
+                .badRequest,
+                "invalid cursor after=\(text): use the value of \"next\" from the previous response"
+            )
         }
         let extent = try await self.data.extent(of: queue)
         let page = try await self.data.items(of: queue, after: number)
@@ -92,7 +95,10 @@ struct QueueRoutes {
         let path = try RequestPath(request)
         let text = String(decoding: path.rest ?? [], as: UTF8.self)
         guard let item = Self.item(text) else {
-            throw Problem(.badRequest, "can't finish '\(text)': it must be the item of a lease, like 4521984-1")
+            throw Problem(
+                .badRequest,
+                "cannot finish '\(text)': it must be the item ID from a lease, such as 4521984-1"
+            )
         }
         let transaction = DataTransaction(
             operations: [.take(try Self.queue(of: request), number: item.number, attempt: item.attempt)]
@@ -106,7 +112,8 @@ struct QueueRoutes {
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem(
                 .notFound,
-                "can't finish the item \(text): it is finished already, or its lease has ended and somebody else got it"
+                "cannot finish the item \(text): it is already finished, or its lease expired and another client "
+                    + "received it"
             )
         }
         return MapRoutes.response("{\"version\":\(version)}")
@@ -169,12 +176,13 @@ struct QueueRoutes {
         guard request.headers[.idempotencyKey] == nil else {
             throw Problem(
                 .badRequest,
-                "can't remember a lease: leave the Idempotency-Key out; an item whose answer was lost comes again"
+                "a lease does not support Idempotency-Key; omit the header: if the response is lost, the item is "
+                    + "redelivered"
             )
         }
         let text = request.uri.queryParameters.get("attempts") ?? "\(Self.attempts)"
         guard let attempts = UInt16(text), attempts > 0 else {
-            throw Problem(.badRequest, "can't use attempts=\(text): it must be a number from 1 to \(UInt16.max)")
+            throw Problem(.badRequest, "cannot use attempts=\(text): it must be a number from 1 to \(UInt16.max)")
         }
         guard let failures = DataKey(failuresOf: try RequestPath(request).name) else { throw MapRoutes.longName }
         return .lease(

@@ -27,7 +27,7 @@ struct RequestPath {
         else {
             throw Problem(
                 .badRequest,
-                "can't read the path: '%' must be followed by two hexadecimal digits, and names are UTF-8"
+                "cannot parse the path: '%' must be followed by two hexadecimal digits, and names must be UTF-8"
             )
         }
         self.name = name
@@ -43,7 +43,7 @@ struct RequestPath {
         case nil, "text": return try ValueDocument.encodedKey(text: rest)
         case "json": return try ValueDocument.read(rest, "the key") { value, _ in try ValueDocument.encodedKey(value) }
         case let other?:
-            throw Problem(.badRequest, "can't read the key as '\(other)': write key=json, or nothing for a text")
+            throw Problem(.badRequest, "unknown key format '\(other)': use key=json, or omit it for a string key")
         }
     }
 
@@ -58,7 +58,7 @@ struct RequestPath {
     static func milliseconds(of text: String, for name: String, atLeast minimum: Int64 = 0) throws(Problem) -> Int64 {
         let value = Int64(text).map { Constant.integer($0) } ?? .string(Array(text.utf8))
         if let problem = TimeSpan.problem(with: value, atLeast: minimum) {
-            throw Problem(.badRequest, "can't use \(name)=\(text): it \(problem); \(TimeSpan.advice)")
+            throw Problem(.badRequest, "cannot use \(name)=\(text): it \(problem); \(TimeSpan.advice)")
         }
         return TimeSpan.milliseconds(of: value) ?? 0
     }
@@ -72,7 +72,10 @@ struct RequestPath {
     static func after(of request: Request) throws(Problem) -> DataKey? {
         guard let text = request.uri.queryParameters.get("after") else { return nil }
         guard let key = self.key(fromCursor: text) else {
-            throw Problem(.badRequest, "can't begin after '\(text)': it must be what the last answer had as next")
+            throw Problem(
+                .badRequest,
+                "invalid cursor after=\(text): use the value of \"next\" from the previous response"
+            )
         }
         return key
     }

@@ -14,7 +14,7 @@ extension RequestedTransaction {
         init(_ value: Value, place: Int) throws(Problem) {
             self.place = place
             guard value.has(.map) else {
-                throw self.problem("it must be an object, like {\"op\": \"get\", \"map\": …}")
+                throw self.problem("it must be an object, such as {\"op\": \"get\", \"map\": …}")
             }
             for index in 0..<value.count {
                 self.values[value.pairs[2 * index].text.string] = value.pairs[2 * index + 1]
@@ -22,24 +22,26 @@ extension RequestedTransaction {
         }
 
         func problem(_ reason: String) -> Problem {
-            Problem(.badRequest, "can't read operation \(self.place + 1) of the transaction: \(reason)")
+            Problem(.badRequest, "cannot read operation \(self.place + 1) of the transaction: \(reason)")
         }
 
         mutating func value(_ name: String) throws(Problem) -> Value {
-            guard let value = self.values.removeValue(forKey: name) else { throw self.problem("it has no \"\(name)\"") }
+            guard let value = self.values.removeValue(forKey: name) else {
+                throw self.problem("the field \"\(name)\" is missing")
+            }
             return value
         }
 
         mutating func text(_ name: String) throws(Problem) -> String {
             let value = try self.value(name)
-            guard value.has(.string) else { throw self.problem("its \"\(name)\" must be a text") }
+            guard value.has(.string) else { throw self.problem("the field \"\(name)\" must be a string") }
             return value.text.string
         }
 
         mutating func encoded(_ name: String) throws(Problem) -> [UInt8] {
             let encoded = try ValueDocument.encoded(try self.value(name))
             guard encoded.count <= DataStore.valueBytesLimit else {
-                throw self.problem("its \"\(name)\" has more than \(DataStore.valueBytesLimit) bytes")
+                throw self.problem("the field \"\(name)\" is larger than \(DataStore.valueBytesLimit) bytes")
             }
             return encoded
         }
@@ -56,7 +58,7 @@ extension RequestedTransaction {
         func has(_ name: String) -> Bool { self.values[name] != nil }
 
         func checkIsEmpty() throws(Problem) {
-            if let name = self.values.keys.min() { throw self.problem("it can't have \"\(name)\"") }
+            if let name = self.values.keys.min() { throw self.problem("the field \"\(name)\" is not allowed") }
         }
     }
 
@@ -67,13 +69,13 @@ extension RequestedTransaction {
         self = try ValueDocument.read(json, "the body") { value, _ in
             let isObject = value.has(.map) && value.count == 1 && value.pairs[0].text.string == "operations"
             guard isObject, value.pairs[1].has(.list) else {
-                throw Problem(.badRequest, #"can't read the body: it must be an object like {"operations": […]}"#)
+                throw Problem(.badRequest, #"cannot read the body: it must be an object like {"operations": […]}"#)
             }
             let list = value.pairs[1]
             guard list.count <= Self.operationsLimit else {
                 throw Problem(
                     .badRequest,
-                    "can't do \(list.count) operations at once: a transaction has at most \(Self.operationsLimit)"
+                    "the transaction has \(list.count) operations, but the limit is \(Self.operationsLimit)"
                 )
             }
             return try RequestedTransaction(
@@ -110,7 +112,7 @@ extension RequestedTransaction {
         case "dequeue": return .dequeue
         default:
             guard let item = QueueRoutes.item(try fields.text("item")) else {
-                throw fields.problem("its \"item\" must be that of a lease, like \"4521984-1\"")
+                throw fields.problem("the field \"item\" must be the item ID from a lease, such as \"4521984-1\"")
             }
             return .finish(number: item.number, attempt: item.attempt)
         }
@@ -126,13 +128,15 @@ extension RequestedTransaction {
         case "test" where fields.has("version"):
             let version = try fields.value("version")
             guard version.has(.integer), version.integer >= 0 else {
-                throw fields.problem("its \"version\" must be that of a key, or 0 where there must be none")
+                throw fields.problem(
+                    "the field \"version\" must be the version of a key, or 0 if the key must not exist"
+                )
             }
             return .testVersion(UInt64(version.integer))
         case "test":
             let value = try fields.value("value")
             return .testValue(value.has(.nil) ? nil : try ValueDocument.encodedKey(value))
-        default: throw fields.problem("there is no \"\(name)\"; there are \(Self.names)")
+        default: throw fields.problem("unknown operation \"\(name)\"; the operations are \(Self.names)")
         }
     }
 }

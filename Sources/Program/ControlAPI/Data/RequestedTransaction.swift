@@ -170,14 +170,14 @@ struct RequestedTransaction: Sendable {
             } catch {
                 throw Problem(
                     error.isTest ? .preconditionFailed : .unprocessableContent,
-                    "can't do operation \(place + 1) of the transaction: \(error.reason); nothing was done"
+                    "operation \(place + 1) of the transaction failed: \(error.reason); nothing was changed"
                 )
             }
         }
         guard course.byteCount <= Self.bytesLimit else {
             throw Problem(
                 .contentTooLarge,
-                "can't do the transaction: it would write \(course.byteCount) bytes, and may write \(Self.bytesLimit)"
+                "the transaction would write \(course.byteCount) bytes, but the limit is \(Self.bytesLimit)"
             )
         }
         return answers
@@ -249,8 +249,8 @@ struct RequestedTransaction: Sendable {
     }
 
     private static func failedTest(_ entry: Entry?) -> Refusal {
-        let state = entry.map { $0.version.map { "its version is \($0)" } ?? "it has just been set" }
-        return Refusal(reason: "the test doesn't hold: \(state ?? "there is no such key")", isTest: true)
+        let state = entry.map { $0.version.map { "the key's version is \($0)" } ?? "the key has just been written" }
+        return Refusal(reason: "the tested condition is false: \(state ?? "there is no such key")", isTest: true)
     }
 
     private static func canonical(_ value: [UInt8]) -> [UInt8]? {
@@ -269,14 +269,14 @@ struct RequestedTransaction: Sendable {
                 return value.has(.integer) || value.has(.float)
             }
             guard isNumber == true else {
-                throw Refusal(reason: "only numbers of 64 bits can be added, found \(self.excerpt(summand))")
+                throw Refusal(reason: "only 64-bit numbers can be added, found \(self.excerpt(summand))")
             }
         }
         guard let result = sum.value, let encoded = try? ValueDocument.encoded(result) else {
-            throw Refusal(reason: "the sum has more than 64 bits")
+            throw Refusal(reason: "the sum does not fit in 64 bits")
         }
         guard !result.has(.float) || result.float.isFinite else {
-            throw Refusal(reason: "the sum is not within the range of floats")
+            throw Refusal(reason: "the sum is outside the range of floats")
         }
         return encoded
     }
@@ -293,10 +293,10 @@ struct RequestedTransaction: Sendable {
             return try? ValueDocument.encoded(Value(.list, of: elements))
         }
         guard let list = list.flatMap(\.self) else {
-            throw Refusal(reason: "an element can be added to a list only, found \(self.excerpt(value ?? []))")
+            throw Refusal(reason: "an element can only be appended to a list, found \(self.excerpt(value ?? []))")
         }
         guard list.count <= DataStore.valueBytesLimit else {
-            throw Refusal(reason: "the list would take more than \(DataStore.valueBytesLimit) bytes")
+            throw Refusal(reason: "the list would be larger than \(DataStore.valueBytesLimit) bytes")
         }
         return list
     }

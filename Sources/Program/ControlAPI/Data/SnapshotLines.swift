@@ -107,17 +107,17 @@ struct SnapshotLines: Sendable {
             do {
                 line = try ValueDocument.read(Array(bytes), "the line") { value, _ in try Line(value) }
             } catch {
-                throw self.problem(index, "it isn't JSON as a snapshot has it")
+                throw self.problem(index, "it is not a JSON line in the snapshot format")
             }
             version = max(version, line.version)
             guard let (kind, space) = line.place else { continue }
             guard let encodedKey = line.key.flatMap({ Data(base64Encoded: $0) }),
                 let content = line.value.flatMap({ Data(base64Encoded: $0) }),
                 content.count <= DataStore.contentBytesLimit, let key = DataKey(space, Array(encodedKey))
-            else { throw self.problem(index, "its key or value isn't base64, or is too long") }
+            else { throw self.problem(index, "its key or value is not base64, or is too long") }
             let hasValues = [KeySpace.map, .queue, .queueFailures].contains { $0.contains(space) }
             guard !hasValues || ValueDocument.decode(Array(content), { _, _ in true }) == true else {
-                throw self.problem(index, "its value is damaged")
+                throw self.problem(index, "its value is corrupt")
             }
             entries.append(DataStore.Entry(kind, key, Array(content), milliseconds: line.milliseconds))
         }
@@ -153,6 +153,6 @@ struct SnapshotLines: Sendable {
     }
 
     private static func problem(_ index: Int, _ reason: String) -> Problem {
-        Problem(.badRequest, "can't take line \(index + 1): \(reason); nothing was done")
+        Problem(.badRequest, "cannot restore line \(index + 1): \(reason); nothing was changed")
     }
 }

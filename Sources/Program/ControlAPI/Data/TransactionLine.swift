@@ -77,7 +77,10 @@ final class TransactionLine: Sendable {
                 guard state.waiting.count < Self.waitingLimit else {
                     return .done(
                         .failure(
-                            Problem(.tooManyRequests, "too many transactions wait for the same keys; nothing was done")
+                            Problem(
+                                .tooManyRequests,
+                                "too many transactions are waiting for the same keys; nothing was changed"
+                            )
                         )
                     )
                 }

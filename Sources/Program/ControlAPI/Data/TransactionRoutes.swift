@@ -36,7 +36,8 @@ struct TransactionRoutes {
         guard remembered == nil || !requested.takesItems else {
             throw Problem(
                 .badRequest,
-                "can't remember a transaction with dequeue: lease the item, and finish it in the transaction"
+                "a transaction with dequeue does not support Idempotency-Key; lease the item, and finish it in the "
+                    + "transaction"
             )
         }
         let member = TransactionBatch.Member(requested: requested, remembered: remembered)
@@ -72,8 +73,8 @@ extension Problem {
     static var missingItem: Problem {
         Problem(
             .preconditionFailed,
-            "can't finish an item of the transaction: it is finished already, or its lease has ended and somebody else got it; "
-                + "nothing was done"
+            "cannot finish an item in the transaction: it is already finished, or its lease expired and another client "
+                + "received it; nothing was changed"
         )
     }
 }

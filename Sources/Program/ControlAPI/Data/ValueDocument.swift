@@ -29,7 +29,7 @@ enum ValueDocument {
             do {
                 value = try JSONReader.read(unsafe Bytes(start: start, count: buffer.count), in: &arena)
             } catch {
-                throw Problem(.badRequest, "can't read \(noun) as JSON: \(error)")
+                throw Problem(.badRequest, "cannot read \(noun) as JSON: \(error)")
             }
             return try body(value, &arena)
         }
@@ -42,8 +42,8 @@ enum ValueDocument {
         guard encoded.count <= DataStore.valueBytesLimit else {
             throw Problem(
                 .contentTooLarge,
-                "can't store \(noun): it would take \(encoded.count) bytes, and may take \(DataStore.valueBytesLimit); "
-                    + "divide it"
+                "cannot store \(noun): it has \(encoded.count) bytes when encoded, but the limit is "
+                    + "\(DataStore.valueBytesLimit); split it into smaller values"
             )
         }
         return encoded
@@ -71,7 +71,7 @@ enum ValueDocument {
         }
     }
 
-    private static var tooDeep: Problem { Problem(.badRequest, "can't store the value: it is nested too deeply") }
+    private static var tooDeep: Problem { Problem(.badRequest, "cannot store the value: it is nested too deeply") }
 
     /// Decodes a value and passes it to `body`, during which it is valid.
     ///

@@ -46,7 +46,12 @@ struct FigureRoutes {
 
     private func job(_ name: String) async throws -> JobCatalog.Job {
         guard let id = JobName.number(of: name), let job = try await JobsClient(self.node).job(id)
-        else { throw Problem(.notFound, "can't find the job '\(name)': the cluster knows none, or no longer") }
+        else {
+            throw Problem(
+                .notFound,
+                "cannot find the job '\(name)': it does not exist, or the cluster no longer keeps it"
+            )
+        }
         return job
     }
 }

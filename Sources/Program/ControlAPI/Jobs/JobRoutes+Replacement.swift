@@ -55,10 +55,10 @@ extension JobRoutes {
             let advice = "submit it without --replace to start from the beginning"
             if let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
             {
-                throw Problem(.conflict, "can't continue from \(name): \(objection); \(advice)")
+                throw Problem(.conflict, "cannot resume from \(name): \(objection); \(advice)")
             }
             replacement.predecessor = try await self.predecessor(name, of: program.key)
-            replacement.remarks = ["\(name) has ended, and the program continues from its checkpoints; \(advice)"]
+            replacement.remarks = ["\(name) has ended, and the program resumes from its checkpoints; \(advice)"]
         }
         if await !self.jobs.supportsHandover { replacement.newestJob = nil }
         return replacement
@@ -74,8 +74,9 @@ extension JobRoutes {
         if review.definesActors, let old = try await self.deployed(among: running).last(where: \.review.definesActors) {
             throw Problem(
                 .conflict,
-                "\(JobName.text(of: old.job.id)) runs actors or services of a program called \(program.programName): submit this one "
-                    + "with --replace to take them over, or give it another name"
+                "\(JobName.text(of: old.job.id)) already runs the actors or services of a program named "
+                    + "\(program.programName); submit this one with --replace to take them over, or give it another "
+                    + "name"
             )
         }
         let copy = running.first { !$0.checkpoints.isEmpty && $0.program.hasParameters(of: program) }
@@ -109,8 +110,8 @@ extension JobRoutes {
         let names = candidates.map { JobName.text(of: $0.id) }
         throw Problem(
             .conflict,
-            "can't tell which job to replace: \(names.joined(separator: ", ")) run \(program.programName); name one, "
-                + "as in --replace --from \(names[0])"
+            "cannot determine which job to replace: \(names.joined(separator: ", ")) all run \(program.programName); "
+                + "specify one, as in --replace --from \(names[0])"
         )
     }
 
@@ -141,7 +142,7 @@ extension JobRoutes {
         try await self.checkIsUpgraded(to: "replace \(name) while it runs")
         var objection: String?
         if !program.savepoint.isEmpty {
-            objection = "a replacement continues from the job's last checkpoint, not from a savepoint"
+            objection = "a replacement resumes from the job's last checkpoint, not from a savepoint"
         } else if await self.node.workerNodes.with(program.labels).isEmpty {
             objection = "no node has the labels \(program.labels)"
         } else {
@@ -150,26 +151,30 @@ extension JobRoutes {
         guard let objection else { return }
         throw Problem(
             .conflict,
-            "can't replace \(name): \(objection); \(name) keeps running: correct that, or cancel it and submit the "
-                + "program without --replace"
+            "cannot replace \(name): \(objection); \(name) keeps running; fix the problem, or cancel the job and "
+                + "submit the program without --replace"
         )
     }
 
     private func checkIsUpgraded(to purpose: String) async throws {
         guard await !self.jobs.supportsHandover else { return }
-        throw Problem(.conflict, "can't \(purpose): some nodes run an older version of Weir; upgrade them first")
+        throw Problem(.conflict, "cannot \(purpose): some nodes run an older version of Weir; upgrade them first")
     }
 
     /// Returns the error for a submission that the catalog has rejected.
     func refusal(of program: JobSubmission, newestJob: UInt64?) async throws -> Problem {
         guard newestJob != nil, try await self.jobs.all().count(where: { !$0.state.isTerminal }) < JobCatalog.jobsLimit
         else {
-            return Problem(.tooManyRequests, "can't take the job: \(JobCatalog.jobsLimit) run or wait; cancel some")
+            return Problem(
+                .tooManyRequests,
+                "cannot accept the job: \(JobCatalog.jobsLimit) jobs are already running or waiting; cancel some of "
+                    + "them"
+            )
         }
         return Problem(
             .conflict,
-            "can't replace \(program.programName): another request has changed its jobs meanwhile; see 'weir jobs', and "
-                + "try again"
+            "cannot replace \(program.programName): another request has changed its jobs in the meantime; check 'weir "
+                + "jobs' and try again"
         )
     }
 }

@@ -18,33 +18,34 @@ extension JobRoutes {
         guard let place = cursor.map({ JobOutput.Place($0) }) ?? JobOutput.Place() else {
             throw Problem(
                 .badRequest,
-                "can't go on from the cursor '\(cursor ?? "")': take one that an answer gave as next"
+                "invalid cursor '\(cursor ?? "")': use the value of \"next\" from the previous response"
             )
         }
         let result = try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // There is no result until the job has ended.
         guard let last = result?.jobs.last, last.state == "finished" else {
             let state =
                 switch job.state {
-                case .submitted, .running: "hasn't ended"
-                case .finished: "finished without a job that writes any"
+                case .submitted, .running: "has not ended"
+                case .finished: "finished without running a job that writes output"
                 case .failed: "failed"
                 case .cancelled: "was cancelled"
                 }
-            throw Problem(.conflict, "can't read results of \(JobName.text(of: job.id)): it \(state)")
+            throw Problem(.conflict, "cannot read results of \(JobName.text(of: job.id)): it \(state)")
         }
         let output = last.output
         guard output.hasPrefix("/") else {
             throw Problem(
                 .conflict,
-                "can't read results of \(JobName.text(of: job.id)): it wrote to '\(output)', which is another place on each node "
-                    + "(standard output is in the log of the node's process); let it write to an absolute path"
+                "cannot read results of \(JobName.text(of: job.id)): it wrote to '\(output)', which is a different "
+                    + "location on each node (standard output goes to the node's log); write to an absolute path "
+                    + "instead"
             )
         }
         do {
             let page = try await self.page(of: job, in: output, holding: last.outputBytes, from: place)
             return try .json(ResultPageDocument(lines: page.lines, next: page.next.text, isOpen: !page.lines.isEmpty))
         } catch let error as EnvironmentError {
-            throw Problem(.notFound, "can't read results of \(JobName.text(of: job.id)) on this node: \(error)")
+            throw Problem(.notFound, "cannot read results of \(JobName.text(of: job.id)) on this node: \(error)")
         }
     }
 
@@ -68,12 +69,13 @@ extension JobRoutes {
             guard !isStream, !own.holds(bytes: byteCount) else { return try own.page(from: place) }
             let name = JobName.text(of: job.id)
             if case .missing(let reason) = results {
-                throw Problem(.notFound, "can't read results of \(name): \(reason)")
+                throw Problem(.notFound, "cannot read results of \(name): \(reason)")
             }
             let node = job.manager.map { "node \($0)" } ?? "another node"
             throw Problem(
                 .serviceUnavailable,
-                "can't read results of \(name): \(node) has them and doesn't answer; '\(output)' isn't the job's here"
+                "cannot read results of \(name): they are stored on \(node), which does not respond, and '\(output)' "
+                    + "on this node is not the job's output"
             )
         }
     }

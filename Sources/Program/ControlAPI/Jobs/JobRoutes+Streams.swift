@@ -28,11 +28,11 @@ extension JobRoutes {
         let body = try await request.wholeBody(upTo: 1_024)
         guard let scale = try? JSONDecoder().decode(Scale.self, from: Data(body)),
             (1...RunSettings.parallelismLimit).contains(scale.parallelism)
-        else { throw Problem(.badRequest, #"can't read the body: it must be an object like {"parallelism": 4}"#) }
+        else { throw Problem(.badRequest, #"cannot read the body: it must be an object like {"parallelism": 4}"#) }
         let id = try Self.id(context)
         var job = try await self.job(id)
         guard try await self.reviews.check(job.program).definesStream else {
-            throw Problem(.conflict, "can't rescale \(JobName.text(of: id)): it has no stream that could go on")
+            throw Problem(.conflict, "cannot rescale \(JobName.text(of: id)): it has no stream to resume")
         }
         if !job.state.isTerminal {
             try Self.checkHasNoHandover(id, in: try await self.jobs.all())
@@ -42,7 +42,7 @@ extension JobRoutes {
         guard job.state.isTerminal else {
             throw Problem(
                 .serviceUnavailable,
-                "can't rescale \(JobName.text(of: id)) yet: it is being stopped; try again"
+                "cannot rescale \(JobName.text(of: id)) yet: it is being stopped; try again"
             )
         }
         var program = job.program
@@ -62,26 +62,27 @@ extension JobRoutes {
     func savepoint(_ request: Request, _ context: ControlContext) async throws -> Response {
         let body = try await request.wholeBody(upTo: 2 * JobSubmission.nameBytesLimit)
         guard let target = try? JSONDecoder().decode(SavepointTarget.self, from: Data(body)) else {
-            throw Problem(.badRequest, #"can't read the body: it must be an object like {"directory": "/backups"}"#)
+            throw Problem(.badRequest, #"cannot read the body: it must be an object like {"directory": "/backups"}"#)
         }
         try Problem.checkIsPath(target.directory)
         guard target.directory.hasPrefix("/") else {
             throw Problem(
                 .badRequest,
-                "can't make a savepoint in '\(target.directory)': the node that is asked writes it, so name an absolute path"
+                "cannot create a savepoint in '\(target.directory)': it is written by the node that receives the "
+                    + "request, so specify an absolute path"
             )
         }
         let job = try await self.job(try Self.id(context))
         guard !job.checkpoints.isEmpty, job.state != .finished else {
             let name = JobName.text(of: job.id)
-            throw Problem(.conflict, "can't make a savepoint of \(name): no stream of it has a checkpoint")
+            throw Problem(.conflict, "cannot create a savepoint of \(name): none of its streams has a checkpoint")
         }
         do {
             let directory = String(target.directory.reversed().drop { $0 == "/" }.reversed())
             let paths = try await self.jobs.save(job.id, to: directory)
             return try .json(SavepointsDocument(savepoints: paths))
         } catch ClusterError.node(let reason) {
-            throw Problem(.conflict, "can't make a savepoint of \(JobName.text(of: job.id)): \(reason)")
+            throw Problem(.conflict, "cannot create a savepoint of \(JobName.text(of: job.id)): \(reason)")
         }
     }
 }

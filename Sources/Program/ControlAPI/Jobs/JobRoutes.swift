@@ -88,7 +88,10 @@ struct JobRoutes {
         router.get("/v1/jobs/:id/trace") { _, context in
             let job = try await self.job(try Self.id(context), waiting: 0)
             guard let trace = job.program.trace else {
-                throw Problem(.notFound, "can't find a trace of \(JobName.text(of: job.id)): an older version took it")
+                throw Problem(
+                    .notFound,
+                    "cannot find a trace of \(JobName.text(of: job.id)): it was submitted to an older version of Weir"
+                )
             }
             return try Response.json(TraceDocument(trace, await self.jobs.spans(of: trace.trace)))
         }
@@ -96,7 +99,7 @@ struct JobRoutes {
             guard let trace = TraceContext.TraceID(try context.parameters.require("id")[...]) else {
                 throw Problem(
                     .badRequest,
-                    "can't read the id of the trace: it is the 32 hexadecimal digits of traceparent"
+                    "invalid trace ID: it must be the 32 hexadecimal digits from traceparent"
                 )
             }
             return try Response.json(TraceDocument(whole: trace, await self.jobs.spans(of: trace)))
@@ -142,7 +145,7 @@ struct JobRoutes {
         var candidate = try await self.candidate(in: request, context) { try await self.reviews.check($0) }
         candidate.program.showsValues = true
         guard candidate.program.isAcceptable else {
-            throw Problem(.contentTooLarge, "can't take as many args: leave some out")
+            throw Problem(.contentTooLarge, "the request has too many args; omit some of them")
         }
         let submitted = try await self.submit(candidate, span)
         let job = try await self.job(submitted.id, waiting: 1_000 * Self.waitSecondsLimit)
@@ -160,7 +163,7 @@ struct JobRoutes {
             try? JSONDecoder().decode(SubmissionDocument.self, from: Data(bytes))
         }
         guard let body = decoded else {
-            throw Problem(.badRequest, #"can't read the body: it must be an object like {"source": "…", "args": {}}"#)
+            throw Problem(.badRequest, #"cannot read the body: it must be an object like {"source": "…", "args": {}}"#)
         }
         let key = try RequestIdentity.submissionKey(of: request, path: context.endpointPath ?? request.uri.path)
         var program = JobSubmission(
@@ -194,14 +197,15 @@ struct JobRoutes {
         guard program.isAcceptable else {
             throw Problem(
                 .contentTooLarge,
-                "can't take '\(program.name)': a program has at most \(JobSubmission.sourceBytesLimit >> 20) MiB, and each of its "
-                    + "\(JobSubmission.parametersLimit) args \(JobSubmission.parameterBytesLimit >> 10) KiB; let it read files"
+                "cannot accept '\(program.name)': the limits are \(JobSubmission.sourceBytesLimit >> 20) MiB for a "
+                    + "program and \(JobSubmission.parametersLimit) args of "
+                    + "\(JobSubmission.parameterBytesLimit >> 10) KiB each; read large data from files instead"
             )
         }
         let found = try await review(program)
         if let problem = found.problem { throw Problem(.unprocessableContent, problem) }
         guard program.savepoint.isEmpty || found.definesStream else {
-            throw Problem(.conflict, "can't begin from '\(program.savepoint)': the program has no stream")
+            throw Problem(.conflict, "cannot start from '\(program.savepoint)': the program has no stream")
         }
         return Candidate(program: program, review: found)
     }
@@ -209,7 +213,10 @@ struct JobRoutes {
     /// Makes a program resume from a job, either from the checkpoints of its streams or by taking over its actors.
     private func follow(_ name: String, with program: inout JobSubmission, _ context: ControlContext) async throws {
         guard let number = JobName.number(of: name) else {
-            throw Problem(.badRequest, "can't go on from '\(name)': name a job, like job-12, or an absolute path")
+            throw Problem(
+                .badRequest,
+                "cannot resume from '\(name)': specify a job, such as job-12, or an absolute path"
+            )
         }
         let job = try await self.job(number)
         try context.checkAccess(to: job.program.programName)
@@ -236,7 +243,7 @@ struct JobRoutes {
         if let name = JobSubmission.reservedName(in: args.keys) {
             throw Problem(
                 .badRequest,
-                "can't take the parameter '\(name)': Weir notes something under this name; give it another one"
+                "cannot use the parameter '\(name)': the name is reserved by Weir; choose another name"
             )
         }
         return args
@@ -267,8 +274,8 @@ struct JobRoutes {
         guard program.payload == nil || job.program.payload == program.payload else {
             throw Problem(
                 .unprocessableContent,
-                "can't take the program: \(JobName.text(of: id)) was submitted with the same Idempotency-Key, and says something "
-                    + "else; choose another key"
+                "cannot accept the program: \(JobName.text(of: id)) was submitted with the same Idempotency-Key but "
+                    + "different content; choose another key"
             )
         }
         return job
@@ -303,7 +310,8 @@ struct JobRoutes {
         guard FileManager.default.fileExists(atPath: path) else {
             throw Problem(
                 .conflict,
-                "can't begin from '\(path)': this node sees no such directory; put it where all nodes do"
+                "cannot start from '\(path)': the directory does not exist on this node; put it where all nodes can "
+                    + "read it"
             )
         }
         return path
@@ -317,18 +325,20 @@ struct JobRoutes {
         guard job.state.isTerminal else {
             throw Problem(
                 .conflict,
-                "can't go on from \(text): it still runs; add --replace, or cancel it, which leaves a last checkpoint"
+                "cannot resume from \(text): it is still running; add --replace, or cancel it first, which takes a "
+                    + "final checkpoint"
             )
         }
         guard !job.checkpoints.isEmpty, job.state != .finished else {
-            throw Problem(.conflict, "can't go on from \(text): it left no checkpoint")
+            throw Problem(.conflict, "cannot resume from \(text): it left no checkpoint")
         }
         let successor = try await self.jobs.all().first { $0.program.predecessor == job.id && !$0.state.isTerminal }
         // A successor that an earlier attempt of the same request created is not a conflict.
         if let successor, key == nil || successor.program.key != key {
             throw Problem(
                 .conflict,
-                "can't go on from \(text): \(JobName.text(of: successor.id)) does already; cancel that, and go on from it"
+                "cannot resume from \(text): \(JobName.text(of: successor.id)) has already resumed from it; cancel "
+                    + "\(JobName.text(of: successor.id)) and resume from that job"
             )
         }
         return job.id
@@ -341,7 +351,7 @@ struct JobRoutes {
     }
 
     static func absence(of id: UInt64) -> Problem {
-        Problem(.notFound, "can't find \(JobName.text(of: id)): weir jobs lists those that are known")
+        Problem(.notFound, "cannot find \(JobName.text(of: id)); run weir jobs to list the known jobs")
     }
 
     // MARK: Requests and responses
@@ -352,7 +362,7 @@ struct JobRoutes {
 
     static func id(_ text: String) throws -> UInt64 {
         guard let id = JobName.number(of: text) else {
-            throw Problem(.notFound, "can't find the job '\(text)': an id looks like \(JobName.text(of: 12))")
+            throw Problem(.notFound, "cannot find the job '\(text)': a job ID looks like \(JobName.text(of: 12))")
         }
         return id
     }
@@ -361,7 +371,7 @@ struct JobRoutes {
     private static func wait(_ request: Request) throws -> Int64 {
         guard let text = request.uri.queryParameters.get("wait") else { return 0 }
         guard let seconds = Int64(text.hasSuffix("s") ? text.dropLast() : text[...]), seconds >= 0 else {
-            throw Problem(.badRequest, "can't wait for '\(text)': it must be seconds, like wait=25s")
+            throw Problem(.badRequest, "cannot wait for '\(text)': the value must be in seconds, such as wait=25s")
         }
         return 1_000 * min(seconds, self.waitSecondsLimit)
     }

@@ -71,7 +71,7 @@ final class ProgramReviews: Sendable {
         guard hasRoom else {
             throw Problem(
                 .tooManyRequests,
-                "can't look at the program yet: \(Self.openLimit) others are being looked at; try again"
+                "cannot check the program yet: \(Self.openLimit) other programs are being checked; try again"
             )
         }
         defer { self.openCount.withLock { $0 -= 1 } }

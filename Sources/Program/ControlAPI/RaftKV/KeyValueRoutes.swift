@@ -82,7 +82,7 @@ struct KeyValueRoutes {
         case nil, "linearizable": return false
         case "stale": return true
         case let other?:
-            throw Problem(.badRequest, "can't read with consistency=\(other): it is linearizable or stale")
+            throw Problem(.badRequest, "invalid parameter consistency=\(other): it must be linearizable or stale")
         }
     }
 
@@ -91,11 +91,11 @@ struct KeyValueRoutes {
         guard try await self.node.hasGroup(group) else { throw ClusterError.noSuchGroup(group) }
         let after = request.uri.queryParameters.get("after").map { Array($0.utf8) }
         guard let key = after.map({ PercentCoding.decode($0) }) ?? .some(nil) else {
-            throw Problem(.badRequest, "can't read after: '%' must be followed by two hexadecimal digits")
+            throw Problem(.badRequest, "invalid parameter after: '%' must be followed by two hexadecimal digits")
         }
         let query = KeyValueQuery.items(after: key).encoded
         guard let page = KeyValuePage(try await self.node.call(.query(query), group: group)) else {
-            throw Problem(.internalServerError, "can't read the answer: nodes of different versions are at work")
+            throw Problem(.internalServerError, "cannot decode the response: the nodes are running different versions")
         }
         let items = page.entries.map { entry in
             let text = String(validating: entry.item.value, as: UTF8.self)
@@ -119,7 +119,7 @@ struct KeyValueRoutes {
         else {
             throw Problem(
                 .badRequest,
-                #"can't read the body: it must be an object like {"electionTimeout": 150, "heartbeatInterval": 50}"#
+                #"cannot read the body: it must be an object like {"electionTimeout": 150, "heartbeatInterval": 50}"#
             )
         }
         var chosen: GroupTimes?
@@ -131,14 +131,17 @@ struct KeyValueRoutes {
             guard chosen != nil else {
                 throw Problem(
                     .badRequest,
-                    "can't use these times: heartbeatInterval must be from 10 to half of electionTimeout, and that from 50 to "
-                        + "\(GroupTimes.limit), in milliseconds"
+                    "invalid timing: electionTimeout must be from 50 to \(GroupTimes.limit) ms, and heartbeatInterval "
+                        + "from 10 ms to half of electionTimeout"
                 )
             }
         }
         try await self.node.makeGroup(group, of: .raftKV, times: chosen)
         if let chosen, let known = await self.node.directory.groups[group], known.times ?? .usual != chosen {
-            throw Problem(.conflict, "can't change the times of '\(group)': a group keeps those that it was made with")
+            throw Problem(
+                .conflict,
+                "cannot change the timing of '\(group)': a group keeps the timing that it was created with"
+            )
         }
         return Response(status: .noContent)
     }
@@ -166,7 +169,7 @@ struct KeyValueRoutes {
         else {
             throw Problem(
                 .badRequest,
-                #"can't read the body: it must be an object like {"expected": "a", "value": "b"}, of texts or null"#
+                #"cannot read the body: it must be an object like {"expected": "a", "value": "b"}, with strings or null as values"#
             )
         }
         let expected = exchange.expected.map { Array($0.utf8) }
@@ -234,7 +237,8 @@ struct KeyValueRoutes {
         guard ClusterNode.isGroupName(group) else {
             throw Problem(
                 .badRequest,
-                "can't use a group '\(group)': a name has up to 64 letters, digits, '-', '_' and '.', and begins with a letter or a digit"
+                "invalid group name '\(group)': a name has up to 64 letters, digits, '-', '_' and '.', and starts with "
+                    + "a letter or a digit"
             )
         }
         return group
@@ -252,12 +256,12 @@ struct KeyValueRoutes {
             omittingEmptySubsequences: true
         )
         guard parts.count == 4, let key = PercentCoding.decode(parts[3]), !key.isEmpty else {
-            throw Problem(.badRequest, "can't read the key: '%' must be followed by two hexadecimal digits")
+            throw Problem(.badRequest, "cannot read the key: '%' must be followed by two hexadecimal digits")
         }
         guard key.count <= KeyValueStore.keyBytesLimit else {
             throw Problem(
                 .badRequest,
-                "can't use a key of \(key.count) bytes: \(KeyValueStore.keyBytesLimit) are allowed"
+                "cannot use a key of \(key.count) bytes: the limit is \(KeyValueStore.keyBytesLimit)"
             )
         }
         return Place(group: group, key: key)
@@ -270,7 +274,8 @@ struct KeyValueRoutes {
         } catch is NIOTooManyBytesError {
             throw Problem(
                 .contentTooLarge,
-                "can't store a value of more than \(KeyValueStore.valueBytesLimit) bytes: split it, or store where it lies"
+                "cannot store a value of more than \(KeyValueStore.valueBytesLimit) bytes; split it, or store a "
+                    + "reference to it instead"
             )
         }
     }

@@ -149,11 +149,15 @@ struct ActorBuiltins {
     private func check(_ node: String, at range: SourceRange) throws(EvaluationError) {
         guard let names = try self.nodeNames(at: range) else {
             guard node != "\(NodeStatus.ofOne.node)" else { return }
-            return self.context.observer.log(.warning, "spawn-actor: there is no node \(node) here, only this process")
+            return self.context.observer.log(
+                .warning,
+                "spawn-actor: there is no node \(node), because the program is not running on a cluster"
+            )
         }
         guard !names.joined().contains(node) else { return }
         let reason =
-            "the cluster has no node \(node): name one that 'weir nodes' lists, or start one with --label name=\(node)"
+            "the cluster has no node \(node); specify a node that 'weir nodes' lists, or start one with --label "
+            + "name=\(node)"
         throw EvaluationError(.invalidArgument(operation: Builtin.spawnActor.name, reason: reason), at: range)
     }
 
@@ -199,7 +203,7 @@ struct ActorBuiltins {
         at range: SourceRange
     ) throws(EvaluationError) {
         guard case .actor(let address) = message.target else {
-            throw EvaluationError(.host(message: "only an actor can answer a question"), at: range)
+            throw EvaluationError(.host(message: "only an actor can reply to a request"), at: range)
         }
         let parent = self.tracesMessages ? self.context.options.trace?.context : nil
         if parent != nil { self.tracedCount += 1 }
@@ -238,7 +242,7 @@ struct ActorBuiltins {
     ) throws(EvaluationError) {
         guard let operations else {
             let message =
-                "can't write to the actor: its key or the name of its program is too long; choose a shorter one"
+                "cannot send to the actor: its key or the name of its program is too long; choose a shorter one"
             throw EvaluationError(.host(message: message), at: range)
         }
         let notes = self.journal.notes(for: value)
@@ -342,8 +346,9 @@ extension ProgramContext {
         guard !self.hasOwnData, !self.isSimulated else { return }
         self.observer.log(
             .warning,
-            "await: no answer has come in \(ActorClient.lateSeconds) s, and the program goes on waiting; 'weir actors' shows "
-                + "whether the question still waits; if not, see that its clause answers to its last argument"
+            "await: no reply has arrived in \(ActorClient.lateSeconds) s, and the program is still waiting; run 'weir "
+                + "actors' to see whether the request is still queued; if it is not, check that its clause sends a "
+                + "reply to its last argument"
         )
     }
 }

@@ -116,7 +116,10 @@ final class ActorClient: DataFollower {
         )
         if program == self.program, let local = self.transients { survey.add(local.survey(question)) }
         guard survey.isComplete else {
-            throw .host(message: "can't list the actors \(type): they are too many; keep those that you need in a map")
+            throw .host(
+                message: "cannot list the actors of type \(type): there are too many; track the ones that you need in "
+                    + "a map"
+            )
         }
         return survey.members.compactMap {
             ActorAddress(program: program, type: type, key: $0.key.isEmpty ? nil : $0.key).dataKey
@@ -181,7 +184,8 @@ final class ActorClient: DataFollower {
             }
             guard !isLastLook else {
                 let reason =
-                    "no answer will come: no actor has anything to do; let the clause send one to its last argument"
+                    "no reply will arrive, because all actors are idle; make the clause send a reply to its last "
+                    + "argument"
                 return (.failure(reason), true)
             }
             calls.log.wait(for: self.progress, milliseconds: pause)

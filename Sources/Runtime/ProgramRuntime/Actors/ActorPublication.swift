@@ -55,7 +55,9 @@ struct ActorPublication {
         program.job = cluster.job
         let content = program.encoded
         guard content.count <= DataStore.valueBytesLimit else {
-            throw .host(message: "the program has \(content.count) bytes, and \(DataStore.valueBytesLimit) are allowed")
+            throw .host(
+                message: "the program has \(content.count) bytes, but the limit is \(DataStore.valueBytesLimit)"
+            )
         }
         try self.checkServiceNames(of: program, cluster)
         while true {
@@ -103,8 +105,8 @@ struct ActorPublication {
         // A run that is about to be cancelled must not end the job that has replaced it.
         guard !isOpen || (cluster.replace != nil && old.job < new.job) else {
             throw .host(
-                message: "\(JobName.text(of: old.job)) runs actors of a program called \(self.name): start this one "
-                    + "with --replace to go on with their states and messages, or give it another name"
+                message: "\(JobName.text(of: old.job)) already runs the actors of a program named \(self.name); start "
+                    + "this one with --replace to take over their states and messages, or give it another name"
             )
         }
         for type in new.outlines {

@@ -47,7 +47,10 @@ struct AskedQuestions {
     func answer(to question: ActorQuestion) -> CallNote.Outcome {
         self.answers.first { $0.question == question }?.outcome
             ?? .failure(
-                .host(message: "can't await an answer that was taken long ago: keep what the first await gives")
+                .host(
+                    message: "cannot await this reply again, because it is no longer cached; keep the result of the "
+                        + "first await"
+                )
             )
     }
 }

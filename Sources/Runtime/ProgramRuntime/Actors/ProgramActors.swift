@@ -153,7 +153,7 @@ final class ProgramActors: Sendable {
                 in: context
             )
             guard job != before else { return }
-            context.observer.log(.info, "\(job) runs the actors of \(self.program), until it is cancelled")
+            context.observer.log(.info, "\(job) runs the actors of \(self.program) until it is cancelled")
         }
     }
 

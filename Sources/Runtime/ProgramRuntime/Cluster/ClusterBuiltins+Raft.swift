@@ -12,7 +12,7 @@ extension ClusterBuiltins {
     mutating func defineRaftNode(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
         let options = arguments.count > 2 ? arguments[1] : .nil
         guard arguments[0].isText, ClusterNode.isGroupName(arguments[0].text.string) else {
-            let reason = "a name has up to 64 letters, digits, '-', '_' and '.', and begins with a letter or a digit"
+            let reason = "a name has up to 64 letters, digits, '-', '_' and '.', and starts with a letter or a digit"
             throw EvaluationError(.invalidArgument(operation: Builtin.raftNode.name, reason: reason), at: range)
         }
         let hasOptions = options.tag == .map
@@ -42,7 +42,8 @@ extension ClusterBuiltins {
             return times
         }
         let reason =
-            ":heartbeat-interval must be from 10 to half of :election-timeout, and that from 50 to \(GroupTimes.limit) milliseconds"
+            ":election-timeout must be from 50 to \(GroupTimes.limit) milliseconds, and :heartbeat-interval from 10 to "
+            + "half of :election-timeout"
         throw EvaluationError(.invalidArgument(operation: Builtin.raftNode.name, reason: reason), at: range)
     }
 
@@ -88,7 +89,7 @@ extension ClusterBuiltins {
     mutating func propose(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Bool {
         let (index, group) = try self.group(of: arguments[0], .raftPropose, at: range)
         guard !self.forms.isWaiting(index) else {
-            let message = "\(group) is restored behind the form that defines it: change it in a later one"
+            let message = "\(group) is restored only after the form that defines it; change it in a later form"
             throw EvaluationError(.host(message: message), at: range)
         }
         let change = arguments[1]
@@ -164,9 +165,12 @@ extension ClusterBuiltins {
         switch outcome {
         case .done: return true
         case .conflict, .absent: return false
-        case .full: throw EvaluationError(.host(message: "the group '\(group)' has as much as it may"), at: range)
+        case .full: throw EvaluationError(.host(message: "the group '\(group)' has reached its size limit"), at: range)
         case .unreadable, .keyReused:
-            throw EvaluationError(.host(message: "can't read the answer: run the same weir everywhere"), at: range)
+            throw EvaluationError(
+                .host(message: "cannot decode the response; use the same version of weir everywhere"),
+                at: range
+            )
         }
     }
 
@@ -191,7 +195,7 @@ extension ClusterBuiltins {
         case "linearizable": return false
         case "stale": return true
         default:
-            let reason = ":consistency is 'linearizable or 'stale"
+            let reason = ":consistency must be 'linearizable or 'stale"
             throw EvaluationError(.invalidArgument(operation: Builtin.raftRead.name, reason: reason), at: range)
         }
     }
@@ -202,7 +206,7 @@ extension ClusterBuiltins {
     private func key(_ value: Value, _ builtin: Builtin, at range: SourceRange) throws(EvaluationError) -> [UInt8] {
         let key = value.isText ? value.text.array : try self.json(of: value, builtin, at: range)
         guard (1...KeyValueStore.keyBytesLimit).contains(key.count) else {
-            let reason = "a key has from 1 to \(KeyValueStore.keyBytesLimit) bytes"
+            let reason = "a key must have from 1 to \(KeyValueStore.keyBytesLimit) bytes"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return key

@@ -86,7 +86,9 @@ struct ClusterBuiltins {
     static func json(_ value: some Encodable) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        guard let data = try? encoder.encode(value) else { preconditionFailure("texts and numbers always encode") }
+        guard let data = try? encoder.encode(value) else {
+            preconditionFailure("encoding strings and numbers cannot fail")
+        }
         return Array(data)
     }
 
@@ -115,7 +117,7 @@ struct ClusterBuiltins {
         do {
             try json.append(value, to: &buffer)
         } catch {
-            let reason = "its value must be text, a number, a list or a map of at most \(byteLimit >> 20) MiB"
+            let reason = "its value must be a string, a number, a list or a map of at most \(byteLimit >> 20) MiB"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return buffer.bytes.array
@@ -129,7 +131,7 @@ struct ClusterBuiltins {
 
     private mutating func join(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
         guard arguments[0].isText else {
-            throw self.invalid(.clusterJoin, "the cluster's name must be text", at: range)
+            throw self.invalid(.clusterJoin, "the cluster's name must be a string", at: range)
         }
         let wish = try self.wish(arguments[0].text.string, arguments.count > 1 ? arguments[1] : .nil, at: range)
         guard let joining = self.context.options.joining else {
@@ -151,12 +153,12 @@ struct ClusterBuiltins {
     /// already a member.
     private func checkIsMember(of name: String, at range: SourceRange) throws(EvaluationError) {
         if let actual = try self.status(at: range).name, actual != name {
-            let message = "can't join '\(name)': this program was submitted to the cluster '\(actual)'"
+            let message = "cannot join '\(name)': this program was submitted to the cluster '\(actual)'"
             throw EvaluationError(.host(message: message), at: range)
         }
         self.context.observer.log(
             .info,
-            "cluster:join: the program runs on a cluster already, so the options are ignored"
+            "cluster:join: the program is already running on a cluster, so the options are ignored"
         )
     }
 
@@ -203,7 +205,7 @@ struct ClusterBuiltins {
             switch role.isText ? role.text.string : "" {
             case "voter": roles.insert(.voter)
             case "worker": roles.insert(.worker)
-            default: throw self.invalid(.clusterJoin, "a role is 'voter or 'worker", at: range)
+            default: throw self.invalid(.clusterJoin, "a role must be 'voter or 'worker", at: range)
             }
         }
         return roles
@@ -225,11 +227,11 @@ struct ClusterBuiltins {
             return (self.forms.running.map { self.forms.raftNodes[$0].name } ?? "program") + ".json"
         }
         guard given.isText, given.count > 0 else {
-            throw self.invalid(builtin, "the file's name must be text", at: range)
+            throw self.invalid(builtin, "the file name must be a string", at: range)
         }
         let name = given.text.string
         guard !GuardedPaths.include(name) else {
-            throw self.invalid(builtin, "'\(name)' is the node's own, which no program reaches", at: range)
+            throw self.invalid(builtin, "'\(name)' belongs to the node, and programs cannot access it", at: range)
         }
         return name
     }
@@ -257,7 +259,9 @@ struct ClusterBuiltins {
             }
             return try JSONReader.read(copy.text, in: &arena)
         } catch let error as JSONError {
-            let message = "can't read '\(name)': it isn't what write-to-disk writes: \(error); restore or remove it"
+            let message =
+                "cannot read '\(name)': it is not in the format that write-to-disk produces: \(error); restore or "
+                + "remove it"
             throw EvaluationError(.host(message: message), at: range)
         } catch let error as EvaluationError {
             throw error

@@ -21,7 +21,7 @@ final class MemoryGroups: GroupAccess {
         try self.state.withLock { state throws(ClusterError) in
             guard state.groups[name] == nil else { return }
             guard state.groups.count < ClusterDirectory.groupsLimit else {
-                throw .refused("can't make the group '\(name)': the limit is \(ClusterDirectory.groupsLimit) groups")
+                throw .refused("cannot create the group '\(name)': the limit is \(ClusterDirectory.groupsLimit) groups")
             }
             state.groups[name] = KeyValueStore()
         }

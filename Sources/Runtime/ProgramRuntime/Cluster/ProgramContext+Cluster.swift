@@ -18,7 +18,8 @@ extension ProgramContext {
     private func groups(at range: SourceRange) throws(EvaluationError) -> any GroupAccess {
         if let access = self.membership.access { return access }
         guard self.isClusterOfOne else {
-            let message = "a worker process can't use cluster: and raft: forms; run the same weir on all nodes"
+            let message =
+                "a worker process cannot use cluster: and raft: forms; use the same version of weir on all nodes"
             throw EvaluationError(.host(message: message), at: range)
         }
         let directory = self.options.streaming.stateDirectory.map { "\($0)/.raft" }

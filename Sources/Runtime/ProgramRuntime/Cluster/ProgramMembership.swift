@@ -64,11 +64,11 @@ final class ProgramMembership: Sendable {
     /// Joins a cluster, and throws if the program is already a member or cannot become one.
     func join(_ make: () throws(ClusterError) -> any ClusterMembership) throws(ClusterError) {
         guard self.joined.withLock({ $0 == nil }) else {
-            throw .refused("can't join a second cluster: a program belongs to one")
+            throw .refused("cannot join a second cluster: a program can belong to only one")
         }
         guard self.own.withLock({ $0 == nil }) else {
             throw .refused(
-                "can't join a cluster after a Raft node was defined, because its data would stay in this process; "
+                "cannot join a cluster after a Raft node was defined, because its data would stay in this process; "
                     + "move cluster:join before define-raft-node"
             )
         }

@@ -26,7 +26,8 @@ struct HeldLock {
         let advice = "give it a longer :lease"
         return .host(
             message:
-                "the lock \(self.name) was lost: for \(self.leaseMilliseconds) ms its holder had changed nothing; \(advice)"
+                "the lock \(self.name) was lost: its lease expired after \(self.leaseMilliseconds) ms without a write "
+                + "by its holder; \(advice)"
         )
     }
 }
@@ -191,7 +192,7 @@ extension DataBuiltins {
     private mutating func takeLock(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
         let key = DataPlace.lock(lock.name).dataKey
         guard !self.locks.contains(where: { $0.key == key }) else {
-            let reason = "this program holds \(lock.name) already, and would wait for itself"
+            let reason = "this program already holds \(lock.name), so it would deadlock"
             throw EvaluationError(.invalidArgument(operation: Builtin.withLock.name, reason: reason), at: range)
         }
         let calls = try self.calls(lock.timeoutMilliseconds, at: range)
@@ -217,7 +218,8 @@ extension DataBuiltins {
             if case .done(let token, _) = try self.send([isFree], [take], calls, answering: Value.nil) { return token }
             guard !calls.isOver else {
                 let reason =
-                    "others have held \(lock.name) for \(lock.timeoutMilliseconds) ms; try it later, or give it a longer :timeout"
+                    "timed out after \(lock.timeoutMilliseconds) ms waiting for \(lock.name); try again later, or give "
+                    + "it a longer :timeout"
                 throw .invalidArgument(operation: Builtin.withLock.name, reason: reason)
             }
             let watching = watch ?? DataWatch(calls.log) { $0[key] == nil }

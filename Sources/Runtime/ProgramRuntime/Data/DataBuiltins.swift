@@ -114,8 +114,8 @@ struct DataBuiltins {
     ) throws(EvaluationError) -> Value {
         guard self.transaction == nil else {
             let message =
-                "keys can't be used in a transaction, as others may add some meanwhile: ask for them before, or keep a list of them "
-                + "in an entry"
+                "keys cannot be used in a transaction, because keys may be added concurrently; call it before the "
+                + "transaction, or keep a list of the keys in an entry"
             throw EvaluationError(.host(message: message), at: range)
         }
         let calls = try self.calls(map.timeoutMilliseconds, at: range)
@@ -295,8 +295,8 @@ extension ProgramTransaction {
     fileprivate func pause(for builtin: Builtin, _ entropy: any Entropy) throws(EvaluationError.Code) {
         guard !self.calls.isOver else {
             let reason =
-                "it was tried \(self.tryCount) times in \(self.calls.timeoutMilliseconds) ms, and each time others had changed what "
-                + "it reads; read less in it, or give it a longer :timeout"
+                "the transaction was aborted after \(self.tryCount) conflicts in \(self.calls.timeoutMilliseconds) ms; "
+                + "read less data in it, or give it a longer :timeout"
             // This is not a program error, because a later attempt may succeed.
             throw .host(message: "\(builtin.name): \(reason)")
         }

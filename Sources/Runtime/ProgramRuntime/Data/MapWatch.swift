@@ -143,7 +143,7 @@ extension DataBuiltins {
         let (context, number) = (self.context, self.watches.count)
         let watch = try EvaluationError.locating(at: range) { () throws(EvaluationError.Code) in
             guard number < Self.watchesLimit else {
-                throw .host(message: "a program may watch \(Self.watchesLimit) maps: watch each one once")
+                throw .host(message: "a program can watch at most \(Self.watchesLimit) maps; watch each map only once")
             }
             return try MapWatch(map, function: Int(arguments[2].integer), number: number, at: range, in: context)
         }

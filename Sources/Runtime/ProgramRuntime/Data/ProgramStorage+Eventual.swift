@@ -66,7 +66,7 @@ extension ProgramContext {
         case .process, .cluster: break
         }
         guard self.hasOwnData else {
-            throw .host(message: "the cluster's eventually consistent data is out of reach here")
+            throw .host(message: "the cluster's eventually consistent data is not accessible here")
         }
         do {
             return try self.data.eventual.open(

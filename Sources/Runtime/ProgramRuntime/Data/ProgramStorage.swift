@@ -75,9 +75,9 @@ final class ProgramStorage: Sendable {
     private func makeWriter(_ log: any DataLog, _ journal: ProgramJournal?) throws -> JournalWriter {
         try JournalWriter(log, journal: journal, onRefusal: .stop) { [warn] warning in
             switch warning {
-            case .storeFull: warn("the program waits: \(DataCalls.refusal(.full).message)")
+            case .storeFull: warn("the program is waiting: \(DataCalls.refusal(.full).message)")
             case .journalFull:
-                warn("the program has done more than its journal keeps: it continues, but fails if its node is lost")
+                warn("the program's journal is full; the program continues, but will fail if its node is lost")
             case .discarded: preconditionFailure("a program's writer stops instead of discarding a write")
             }
         }

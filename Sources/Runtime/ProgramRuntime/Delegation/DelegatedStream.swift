@@ -63,10 +63,10 @@ extension ProgramContext {
     ) throws(EvaluationError) -> DelegatedStream {
         let values: [UInt8]
         do { values = try SubmittedJob(.stream(stream), self.lambdaIndex).optionValues } catch {
-            throw EvaluationError(.host(message: "\(stream.name) can't be sent to a worker: \(error)"), at: range)
+            throw EvaluationError(.host(message: "\(stream.name) cannot be sent to a worker: \(error)"), at: range)
         }
         guard let ticket = streams.submit(stream.name, optionValues: values) else {
-            throw EvaluationError(.host(message: "can't submit \(stream.name): it is running already"), at: range)
+            throw EvaluationError(.host(message: "cannot submit \(stream.name): it is already running"), at: range)
         }
         let id = JobID(rawValue: "job-\(self.uuid().prefix(8))")
         return DelegatedStream(id: id, name: stream.name, streams: streams, ticket: ticket)

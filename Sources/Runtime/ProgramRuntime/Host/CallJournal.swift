@@ -87,8 +87,9 @@ final class CallJournal {
         guard let next = self.left.popFirst() else { return nil }
         if let note = try? CallNote(next.content), note.call == call { return note.outcome }
         let message =
-            "can't go on where the program was when its node was lost: it does something else here than it did then; "
-            + "nothing was done twice; let it depend on nothing that changes, such as results of jobs, and submit what is left"
+            "cannot resume the program after its node was lost: it behaves differently here than in the earlier run; "
+            + "nothing was done twice; make it independent of values that can change, such as job results, and "
+            + "submit the remaining work"
         let deviation = EvaluationError(.host(message: message), at: range)
         self.deviation = deviation
         throw deviation

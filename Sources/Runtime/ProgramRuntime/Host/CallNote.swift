@@ -92,7 +92,7 @@ struct CallNote {
             )
             self.outcome = .failure(.call(failure))
         case .unavailable: self.outcome = .failure(.unavailable(try reader.readText()))
-        case nil: throw .invalid("a note", offset: 4)
+        case nil: throw .invalid("a journal entry", offset: 4)
         }
     }
 }

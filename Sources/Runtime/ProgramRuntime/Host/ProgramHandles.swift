@@ -89,7 +89,7 @@ final class ProgramHandles {
         case .set, .function, .regex, .builtin, .stream: break
         }
         throw EvaluationError(
-            .typeMismatch(operation: name, expected: "text, numbers, lists or maps", found: value.tag.typeName),
+            .typeMismatch(operation: name, expected: "strings, numbers, lists or maps", found: value.tag.typeName),
             at: range
         )
     }

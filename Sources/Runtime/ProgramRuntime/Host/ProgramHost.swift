@@ -91,19 +91,19 @@ struct ProgramHost: ~Copyable, MachineHost {
         }
         guard !self.data.isInTransaction || !builtin.isRefusedInTransactions else {
             throw EvaluationError(
-                .host(message: "\(builtin.name) can't be used in a transaction: \(builtin.adviceInTransaction)"),
+                .host(message: "\(builtin.name) cannot be used in a transaction: \(builtin.adviceInTransaction)"),
                 at: range
             )
         }
         guard !self.context.isSimulated || !builtin.effects.contains(.external) else {
-            let advice = "leave it out where (param \"sim\" nil) is set, and run 'weir sim FILE -D sim=1'"
-            throw EvaluationError(.host(message: "\(builtin.name) isn't simulated: \(advice)"), at: range)
+            let advice = "skip it if (param \"sim\" nil) is set, and run 'weir sim FILE -D sim=1'"
+            throw EvaluationError(.host(message: "\(builtin.name) is not simulated: \(advice)"), at: range)
         }
     }
 
     private mutating func leavingOut(_ builtin: Builtin, at range: SourceRange) -> EvaluationError {
         self.hasLeftOut = true
-        return EvaluationError(.host(message: "\(builtin.name) says something only when the program runs"), at: range)
+        return EvaluationError(.host(message: "\(builtin.name) has a result only when the program runs"), at: range)
     }
 
     /// Prints the value of a form, unless it is nil or too large.
@@ -115,7 +115,10 @@ struct ProgramHost: ~Copyable, MachineHost {
     // MARK: Instructions
 
     mutating func emit(key: Value, value: Value) throws(EvaluationError) {
-        throw EvaluationError(.host(message: "emit works in a job's functions only"), at: SourceRange(start: 0, end: 0))
+        throw EvaluationError(
+            .host(message: "emit can be used only in a job's functions"),
+            at: SourceRange(start: 0, end: 0)
+        )
     }
 
     mutating func makeConnector(
@@ -154,7 +157,7 @@ struct ProgramHost: ~Copyable, MachineHost {
 
 extension Builtin {
     func unavailableAtTopLevel(at range: SourceRange) -> EvaluationError {
-        EvaluationError(.host(message: "\(self.name) can't be used at the top level"), at: range)
+        EvaluationError(.host(message: "\(self.name) cannot be used at the top level"), at: range)
     }
 }
 

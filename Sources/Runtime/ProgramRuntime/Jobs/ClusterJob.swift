@@ -47,7 +47,7 @@ final class ClusterJob: JobDriver {
                 // The job keeps running, so keep polling for its result.
                 failureCount += 1
                 guard failureCount < Self.failuresLimit else {
-                    let failure = "nobody says what became of \(self.id.rawValue), which may run on: \(error)"
+                    let failure = "cannot get the status of \(self.id.rawValue), which may still be running: \(error)"
                     return self.summary(.failed, nil, failure: failure)
                 }
             }

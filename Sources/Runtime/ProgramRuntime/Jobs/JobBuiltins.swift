@@ -70,8 +70,8 @@ struct JobBuiltins {
         case .connector, .raftNode, .data, nil: throw self.isNoJob(value, builtin, at: range)
         case .definition(let definition):
             let reason =
-                "it needs a submitted job, and \(definition.name) is the definition of one; "
-                + "submit it with (submit-job \(definition.name)), and use what that gives"
+                "it needs a submitted job, but \(definition.name) is a job definition; submit it with (submit-job "
+                + "\(definition.name)) and use the result"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
     }
@@ -102,7 +102,7 @@ struct JobBuiltins {
         let job = try self.job(value, .jobGetResults, at: range)
         try self.wait(for: job, at: range)
         guard let definition = job.definition else {
-            throw EvaluationError(.host(message: "the results of a stream go on: read what it wrote"), at: range)
+            throw EvaluationError(.host(message: "a stream has no final results; read its output instead"), at: range)
         }
         self.results.append(try ResultReader(definition, connectors: self.context.connectors, at: range))
         return Value(.stream, bits: UInt64(self.results.count - 1))

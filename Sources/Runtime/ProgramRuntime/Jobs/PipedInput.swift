@@ -6,8 +6,9 @@ extension ProgramDefinition {
     func checkHasNoPipe() throws(EvaluationError) {
         guard let call = self.inputs.first(where: { $0.name == "stdin" }) else { return }
         let message =
-            "(stdin) is what is piped into `weir run`, and can't be read by workers in other processes or on a cluster; "
-            + "run \(self.name) here without --processes, or write the input to a file that the workers see"
+            "(stdin) is the standard input of `weir run`, and cannot be read by workers in other processes or on a "
+            + "cluster; run \(self.name) locally without --processes, or write the input to a file that the "
+            + "workers can read"
         throw EvaluationError(.host(message: message), at: call.range)
     }
 }

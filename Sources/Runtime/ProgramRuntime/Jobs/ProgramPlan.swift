@@ -91,7 +91,7 @@ package struct SubmittedJob: Sendable {
                     ? .stream(try StreamDefinition(form: job, values: values, range: form.range))
                     : .job(try JobDefinition(form: job, values: values, range: form.range))
             } catch {
-                throw WorkerRefusal(reason: "the options of \(job.name) can't be read: \(error)")
+                throw WorkerRefusal(reason: "the options of \(job.name) cannot be read: \(error)")
             }
         }
         throw WorkerRefusal(reason: "the program defines no job \(self.name)")

@@ -117,7 +117,7 @@ package final class ProgramSession: Sendable {
     private func run(_ description: ProgramDescription, _ security: NodeTLS?) -> (JobState, failure: String?) {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         guard let checked = Frontend.check(source, connectors: self.runtime.checking).program else {
-            return (.failed, "the program doesn't check on this node: run the same weir everywhere")
+            return (.failed, "the program fails its checks on this node; use the same version of weir everywhere")
         }
         let program = LocalProgram(
             checked,
@@ -140,7 +140,7 @@ package final class ProgramSession: Sendable {
         var options = RunOptions()
         options.parameters = description.parameters
         options.actors = .nowhere(
-            "a worker process can't use actors or data outside of jobs; run the same weir on all nodes"
+            "a worker process cannot use actors or data outside jobs; use the same version of weir on all nodes"
         )
         options.eventual = RemoteEventualStore.ofParent
         options.only = SubmittedJob(description.job, optionValues: description.optionValues)
@@ -211,7 +211,7 @@ package final class ProgramSession: Sendable {
 
     private func look() {
         guard self.clock.now - self.state.withLock({ $0.heardAt }) < Self.silenceLimit else {
-            return self.onEnd("the job's manager says nothing any more")
+            return self.onEnd("the job's manager has stopped responding")
         }
         // The manager must learn of a failure before the checkpoints that it causes.
         let hasFailure = self.report.hasFailure

@@ -18,7 +18,7 @@ final class ReorderedStream: JobDriver {
 
     /// The note in the summary of the second run.
     static let summaryNote =
-        "the input isn't in order of time: it was read again, and windows were kept until all of it was read"
+        "the input is not ordered by time, so it was read again and windows were kept open until the end of the input"
 
     /// Creates the stream.
     ///
@@ -42,15 +42,16 @@ final class ReorderedStream: JobDriver {
         let summary = first.run()
         guard let record = first.disorder, self.state.withLock({ !$0.isCancelled }) else { return summary }
         self.note(
-            "the input isn't in order of time: the record of \(Timestamp.text(record.time)) at \(record.place.resource), "
-                + "offset \(record.place.offset), comes when the windows of its time are over. All is read again, and windows "
-                + "are kept until then; say by how much records may be late with :watermark to have results earlier"
+            "the input is not ordered by time: the record with time \(Timestamp.text(record.time)) at "
+                + "\(record.place.resource), offset \(record.place.offset), arrived after its windows had closed. The "
+                + "input is read again, and windows are kept open until its end; to get results earlier, use "
+                + ":watermark to specify how late records may be"
         )
         let next: StreamJob
         do {
             next = try self.makeAgain()
         } catch {
-            self.note("it can't be begun again: \(error)")
+            self.note("cannot restart the stream: \(error)")
             return summary
         }
         let isCancelled = self.state.withLock { state in

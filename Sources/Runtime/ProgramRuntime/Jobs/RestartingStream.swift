@@ -55,13 +55,15 @@ final class RestartingStream: JobDriver {
             guard let loss = job.lossOfWorker, job.canBeginAgain else { return summary }
             guard fruitlessCount < Self.fruitlessLimit else {
                 self.note(
-                    "\(loss); after \(fruitlessCount) such ends in a row without a new checkpoint it isn't begun again: see why "
-                        + "workers end, such as too little memory, and go on with --resume"
+                    "\(loss); the stream is not restarted after \(fruitlessCount) consecutive failures without a new "
+                        + "checkpoint; find out why the workers exit, such as insufficient memory, and continue with "
+                        + "--resume"
                 )
                 return summary
             }
             self.note(
-                "\(loss); it goes on from its newest checkpoint\(job.hasProgressed ? "" : ", or anew where there is none")"
+                "\(loss); the stream resumes from its newest "
+                    + "checkpoint\(job.hasProgressed ? "" : ", or from the beginning if there is none")"
             )
             if fruitlessCount > 0 { self.wakeup.wait(milliseconds: Self.pauseMilliseconds) }
             life += 1
@@ -73,7 +75,7 @@ final class RestartingStream: JobDriver {
                 }
                 if isCancelled { next.cancel() }
             } catch {
-                self.note("it can't be begun again: \(error)")
+                self.note("cannot restart the stream: \(error)")
                 return summary
             }
         }

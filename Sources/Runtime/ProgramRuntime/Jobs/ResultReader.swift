@@ -25,7 +25,7 @@ final class ResultReader {
     ) throws(EvaluationError) {
         guard definition.output.name == "distributed-path" else {
             throw EvaluationError(
-                .host(message: "the results of a job can be read where its output is a distributed-path"),
+                .host(message: "the results of a job can be read only if its output is a distributed-path"),
                 at: range
             )
         }

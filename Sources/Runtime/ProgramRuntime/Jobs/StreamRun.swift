@@ -29,7 +29,10 @@ extension ProgramContext {
         if stream.settings.time == nil, let timeless = endpoints.sources.parts.firstIndex(where: \.isBounded) {
             let call = stream.sources[timeless].call
             throw EvaluationError(
-                .host(message: "\(call.name) gives its records no time; say with :time where it is"),
+                .host(
+                    message: "\(call.name) provides no timestamps for its records; use :time to specify where the "
+                        + "event time is"
+                ),
                 at: call.range
             )
         }
@@ -180,7 +183,8 @@ extension ProgramContext {
             let store = DiskCheckpointStore(disk: LocalDisk(), directory: "\(path)/\(stream)")
             if let newest = (try? store.list())?.numbers.last { return (store, newest) }
             let message =
-                "can't begin from '\(path)': it is no directory checkpoint-N, and has none in a directory \(stream)"
+                "cannot start from '\(path)': it is not a checkpoint-N directory, and has no subdirectory \(stream) "
+                + "that contains one"
             throw EvaluationError(.host(message: message), at: range)
         }
         let parent = path.dropLast(name.count)
@@ -193,7 +197,8 @@ extension ProgramContext {
         if let directory = streaming.stateDirectory {
             guard !stream.name.contains("/"), ![".", ".."].contains(stream.name) else {
                 let message =
-                    "can't keep checkpoints of a stream called \(stream.name): its name is that of a directory"
+                    "cannot store checkpoints of a stream named \(stream.name): its name is not valid as a directory "
+                    + "name"
                 throw EvaluationError(.host(message: message), at: stream.range)
             }
             let path = "\(directory)/\(stream.name)"

@@ -38,11 +38,13 @@ package struct WorkerProgram: Sendable {
     package func prepare(_ description: JobDescription) throws(WorkerRefusal) -> PreparedWork {
         let source = SourceFile(name: description.sourceName, bytes: description.source)
         guard let program = Frontend.check(source, connectors: self.checking).program else {
-            throw WorkerRefusal(reason: "the program doesn't check here; run the same weir everywhere")
+            throw WorkerRefusal(
+                reason: "the program fails its checks on this worker; use the same version of weir everywhere"
+            )
         }
         let job = SubmittedJob(description.jobName, optionValues: description.optionValues)
         guard let definition = try job?.definition(in: program) else {
-            throw WorkerRefusal(reason: "no job is meant")
+            throw WorkerRefusal(reason: "no job was specified")
         }
         do {
             return switch definition {

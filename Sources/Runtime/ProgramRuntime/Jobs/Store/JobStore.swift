@@ -126,7 +126,7 @@ extension ConnectorError {
     /// `attempt` describes what failed, such as `write to map totals`.
     init(_ failure: StoreFailure, _ attempt: String) {
         let retry: Retry = failure.isTransient ? .after(.seconds(1)) : .never
-        self.init(.external, retry: retry, "can't \(attempt): \(failure.message)")
+        self.init(.external, retry: retry, "cannot \(attempt): \(failure.message)")
     }
 
     /// Runs requests to the store for a connector.

@@ -99,7 +99,7 @@ final class MapLookup: LiveTable {
             }
             return try map.value(of: key)
         } catch {
-            throw .lookupFailed(message: "can't look up a key in map \(self.name): \(error.message)")
+            throw .lookupFailed(message: "cannot look up a key in map \(self.name): \(error.message)")
         }
     }
 }

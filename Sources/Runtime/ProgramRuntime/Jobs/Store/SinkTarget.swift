@@ -44,7 +44,10 @@ struct SinkActors: Sendable {
             let found = try self.published(type, client)
             guard found.count < 2 else {
                 let programs = found.map(\.program).sorted().joined(separator: " and ")
-                throw StoreFailure("\(programs) export a type of this name; rename one", isTransient: false)
+                throw StoreFailure(
+                    "\(programs) each export a type with this name; rename one of them",
+                    isTransient: false
+                )
             }
             if let only = found.first { return only }
             Wakeup().wait(milliseconds: Self.pauseMilliseconds)
@@ -160,14 +163,18 @@ final class SinkTarget: Sendable {
             return .items(queue)
         case .actors(let actors):
             guard let found = try actors?.find(self.name, with: self.client()) else {
-                throw StoreFailure("only the process that coordinates the job knows them", isTransient: false)
+                throw StoreFailure("only the process that coordinates the job can resolve actors", isTransient: false)
             }
             guard found.placement == .keyed || found.placement == .singleton else {
-                let message = "a record can't name one of them; define the type with :placement 'keyed or 'singleton"
+                let message =
+                    "a record cannot address an actor of this type; define the type with :placement 'keyed or "
+                    + "'singleton"
                 throw StoreFailure(message, isTransient: false)
             }
             let address = ActorAddress(program: found.program, type: self.name)
-            guard let first = address.dataKey else { throw StoreFailure("their name is too long", isTransient: false) }
+            guard let first = address.dataKey else {
+                throw StoreFailure("the type's name is too long", isTransient: false)
+            }
             return .messages(first, isKeyed: found.placement == .keyed, Envelope(isForeign: found.isForeign))
         }
     }
@@ -195,11 +202,12 @@ enum RecordRouting: Sendable {
             let message =
                 keyCount == 0
                 ? "a record has no key; emit a key that is not nil, group the records, or give them a field :key"
-                : "a key takes \(keyCount) bytes, and may take \(keyLimit); choose a shorter key"
+                : "a key has \(keyCount) bytes, but the limit is \(keyLimit); choose a shorter key"
             throw StoreFailure(message, isTransient: false)
         }
         guard valueCount > DataLimits.valueBytes else { return }
-        let message = "a value takes \(valueCount) bytes, and may take \(DataLimits.valueBytes); divide it"
+        let message =
+            "a value has \(valueCount) bytes, but the limit is \(DataLimits.valueBytes); split it into smaller values"
         throw StoreFailure(message, isTransient: false)
     }
 

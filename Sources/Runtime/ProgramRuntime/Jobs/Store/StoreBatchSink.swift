@@ -52,7 +52,7 @@ final class StoreBatchSink: Sink {
 
     func makeWriter(partition: Int, attempt: Int, contentType: SinkContent) throws(ConnectorError) -> any SinkWriter {
         guard let spill else {
-            throw ConnectorError(.internal, retry: .never, "a worker can't write to \(self.summary)")
+            throw ConnectorError(.internal, retry: .never, "a worker cannot write to \(self.summary)")
         }
         let routing = try self.target.writing { () throws(StoreFailure) in try self.target.routing() }
         return PartWriter(self, spill, routing, partition: partition, attempt: attempt)

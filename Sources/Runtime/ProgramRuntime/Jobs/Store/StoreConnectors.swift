@@ -44,7 +44,7 @@ struct StoreConnectors: ConnectorResolver {
         case StoreConnector.map.rawValue: throw call.error("a stream reads a map with (changes MAP)")
         case StoreConnector.queue.rawValue:
             guard call.boolean("failures") != true else {
-                throw call.error("failed items arrive out of order, so a stream can't read them; use dequeue!")
+                throw call.error("failed items arrive out of order, so a stream cannot read them; use dequeue!")
             }
             origin = .queue
         case Self.changesName:

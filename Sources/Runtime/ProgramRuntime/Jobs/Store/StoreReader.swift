@@ -115,7 +115,7 @@ private final class PageFetcher: Sendable {
         position = page.through
         let hasNews = self.state.withLock { state in
             if !page.records.isEmpty { state.pages.append(fetched) }
-            state.warning = page.isBlocked ? "the rest of the snapshot waits for a checkpoint; raise :retain" : nil
+            state.warning = page.isBlocked ? "the rest of the snapshot is waiting for a checkpoint; raise :retain" : nil
             return exchange(&state.remainingCount, with: page.remainingCount) != page.remainingCount
         }
         if hasNews || !page.records.isEmpty { wake() }
