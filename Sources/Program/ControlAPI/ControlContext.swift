@@ -28,7 +28,7 @@ struct ControlContext: RequestContext {
     /// The remote IP address.
     ///
     /// If a proxy is in front of the node, this is the proxy's address.
-    var address: String { self.channel.remoteAddress?.ipAddress ?? "somewhere" }
+    var address: String { self.channel.remoteAddress?.ipAddress ?? "an unknown address" }
 
     /// Returns the program that the token is limited to, or else the one in the query.
     func program(namedIn request: Request) -> String? {

@@ -63,7 +63,8 @@ final class OpenConnections: Sendable {
 
     /// Waits until all connections have closed.
     func waitForEnd() async {
-        while let channel = self.channels.first { try? await channel.closeFuture.get() }  // The close future never fails.
+        // The close future never fails.
+        while let channel = self.channels.first { try? await channel.closeFuture.get() }
     }
 
     private var channels: [any Channel] { self.state.withLock { Array($0.open.values) } }

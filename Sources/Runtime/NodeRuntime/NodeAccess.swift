@@ -74,7 +74,8 @@ struct NodeAccess: ClusterAccess {
         return SubmittedJobStatus(
             hasEnded: job.state.isTerminal,
             state: "\(job.state)",
-            result: try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // There is no result until the job has ended.
+            // There is no result until the job has ended.
+            result: try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))
         )
     }
 

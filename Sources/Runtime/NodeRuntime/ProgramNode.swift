@@ -111,7 +111,8 @@ final class ProgramNode: ClusterMembership {
         self.services.stop()
         Self.end(node)
         guard self.isTemporary else { return }
-        try? FileManager.default.removeItem(atPath: self.directory)  // A failure is harmless, because the directory is among the temporary files.
+        // A failure is harmless, because the directory is among the temporary files.
+        try? FileManager.default.removeItem(atPath: self.directory)
     }
 
     private static func end(_ node: ClusterNode) {

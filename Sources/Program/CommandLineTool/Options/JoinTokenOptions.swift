@@ -57,7 +57,7 @@ struct JoinTokenOptions: ParsableArguments {
         console.write(issued.token.text)
         console.note(
             """
-            This token lets one machine join the cluster of \(identity). It expires at \(Timestamp.text(issued.expiresAt)):
+            This token lets one machine join the cluster of \(identity) until \(Timestamp.text(issued.expiresAt)):
               weir node --join HOST:PORT --token TOKEN
             """
         )

@@ -234,7 +234,8 @@ struct NodeOption: Hashable {
             return []
         } catch {
             let text = RootCommand.fullMessage(for: error)
-            let description = try? JSONDecoder().decode(Description.self, from: Data(text.utf8))  // The parser generated this JSON, so it can be decoded.
+            // The parser generated this JSON, so it can be decoded.
+            let description = try? JSONDecoder().decode(Description.self, from: Data(text.utf8))
             let node = description?.command.subcommands?.first { $0.commandName == "node" }
             return (node?.arguments ?? []).compactMap { argument in
                 guard let name = argument.preferredName?.name, !NodeOption.general.contains(name) else { return nil }

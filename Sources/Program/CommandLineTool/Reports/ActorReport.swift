@@ -50,7 +50,7 @@ enum ActorReport {
             ["actor", self.name(of: members)], ["program", members["program"]?.text.string ?? ""],
             ["state", self.json(members["state"])], ["waiting", self.json(members["letters"])],
         ]
-        if let count = members["delayedLetters"], count.integer > 0 { rows.append(["later", self.json(count)]) }
+        if let count = members["delayedLetters"], count.integer > 0 { rows.append(["delayed", self.json(count)]) }
         for name in ["oldest", "node", "durable", "copy"] {
             if let value = members[name] { rows.append([name, self.json(value)]) }
         }

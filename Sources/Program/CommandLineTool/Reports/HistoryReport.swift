@@ -36,7 +36,7 @@ struct HistoryReport {
             let key = part.first.map { self.keys[$0.key] } ?? "?"
             let lines = part.map { "  " + self.line(of: $0) }
             return
-                (["not linearizable: \(size); these \(part.count) operations on key \(key) have no valid order"] + lines)
+                (["not linearizable: \(size); these \(part.count) operations on key \(key) cannot be ordered"] + lines)
                 .joined(separator: "\n")
         }
     }
@@ -67,7 +67,7 @@ struct HistoryReport {
             case .write(let value): "writes \(self.values[Int(value)])"
             case .compareAndSet(let expected, let new, let isDone):
                 "compares with \(self.values[Int(expected)]) and sets "
-                    + "\(self.values[Int(new)])\(isDone == nil ? ", perhaps" : "")"
+                    + "\(self.values[Int(new)])\(isDone == nil ? " (outcome unknown)" : "")"
             }
         let lines = HistoryAnswer.lines(operation.invokedAt, operation.returnedAt)
         return "\(lines): process \(self.processes[operation.client]) \(what)"

@@ -60,7 +60,7 @@ struct TraceReport {
     }
 
     private func row(_ span: TraceDocument.Span, _ indentation: String) -> [String] {
-        let took = span.end.map { Self.duration($0 - min($0, span.start)) } ?? "runs"
+        let took = span.end.map { Self.duration($0 - min($0, span.start)) } ?? "running"
         return [
             Self.duration(span.start - self.start), took, self.lane(span), indentation + span.name, span.place,
             Self.detail(span),

@@ -21,7 +21,8 @@ extension JobRoutes {
                 "invalid cursor '\(cursor ?? "")': use the value of \"next\" from the previous response"
             )
         }
-        let result = try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // There is no result until the job has ended.
+        // There is no result until the job has ended.
+        let result = try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))
         guard let last = result?.jobs.last, last.state == "finished" else {
             let state =
                 switch job.state {

@@ -169,7 +169,7 @@ struct KeyValueRoutes {
         else {
             throw Problem(
                 .badRequest,
-                #"cannot read the body: it must be an object like {"expected": "a", "value": "b"}, with strings or null as values"#
+                #"cannot read the body: it must be an object like {"expected": "a", "value": "b"}, with strings or null"#
             )
         }
         let expected = exchange.expected.map { Array($0.utf8) }

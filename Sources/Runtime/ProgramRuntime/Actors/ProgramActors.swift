@@ -214,7 +214,7 @@ final class ProgramActors: Sendable {
         case .cluster(let cluster) where !cluster.endsWhenIdle:
             let pause = Wakeup()
             while !context.wasCancelled { pause.wait(milliseconds: Self.lookMilliseconds) }
-        default: try? client.waitUntilIdle(by: context.calls(client.writer))  // The only possible error is cancellation.
+        default: try? client.waitUntilIdle(by: context.calls(client.writer))  // Only cancellation throws.
         }
     }
 

@@ -33,7 +33,7 @@ package struct JoinWish: Sendable {
 
     /// The node's roles.
     ///
-    /// If nil, the node comes and goes with its program, and nothing depends on it.
+    /// If nil, a seed is a voter and any other node has no role, so that nothing depends on it.
     package var roles: NodeRoles?
 
     package init(clusterName: String) { self.clusterName = clusterName }
