@@ -4,11 +4,11 @@ import HTTPTypes
 import Hummingbird
 import NIOCore
 
-/// What a client is told when something can't be done: a problem document (RFC 9457).
+/// An error response in the form of a problem document (RFC 9457).
 struct Problem: Error {
     let status: HTTPResponse.Status
 
-    /// What was attempted, what happened, and what to do.
+    /// A message that states what failed, why, and what to do.
     let detail: String
     let headers: HTTPFields
 
@@ -30,16 +30,16 @@ struct Problem: Error {
         self.init(status, "\(error)")
     }
 
-    /// JSON has texts that no path can be.
+    /// Throws if a string contains a NUL character, which JSON allows but paths do not.
     static func checkIsPath(_ text: String) throws(Problem) {
         guard text.utf8.contains(0) else { return }
         let shown = text.split(separator: "\0", omittingEmptySubsequences: false).joined(separator: #"\u0000"#)
-        throw Problem(.badRequest, "can't use '\(shown)' as a path: it has a zero character; leave that out")
+        throw Problem(.badRequest, "cannot use '\(shown)' as a path: it contains a NUL character; remove it")
     }
 
     static let type = "application/problem+json"
 
-    /// As it goes to the client.
+    /// The encoded response body.
     var document: ByteBuffer {
         get throws {
             try .json(ProblemDocument(title: self.status.reasonPhrase, status: self.status.code, detail: self.detail))
@@ -56,7 +56,7 @@ struct Problem: Error {
     }
 }
 
-/// Turns every error into a problem document, those of the HTTP library included.
+/// Middleware that converts every error, including those of the HTTP library, to a problem document.
 struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
     func handle(
         _ request: Request,
@@ -67,7 +67,7 @@ struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
             return try await next(request, context)
         } catch let problem as Problem {
             var response = try problem.response
-            // Another node is asked the same.
+            // Redirect to the same path and query on the other node.
             if problem.status == .temporaryRedirect, let node = problem.headers[.location] {
                 response.headers[.location] = node + request.uri.string
             }
@@ -75,26 +75,26 @@ struct ProblemMiddleware<Context: RequestContext>: RouterMiddleware {
         } catch let error as ClusterError {
             return try Problem(error).response
         } catch is NIOTooManyBytesError {
-            return try Problem(.contentTooLarge, "can't \(request.method) \(request.uri.path): the body is too long")
+            return try Problem(.contentTooLarge, "cannot \(request.method) \(request.uri.path): the body is too long")
                 .response
         } catch let error as HTTPError {
-            let detail = error.body ?? "can't \(request.method) \(request.uri.path): \(error.status.reasonPhrase)"
+            let detail = error.body ?? "cannot \(request.method) \(request.uri.path): \(error.status.reasonPhrase)"
             return try Problem(error.status, detail).response
         }
     }
 }
 
 extension Request {
-    /// All of the body.
+    /// Reads the whole body.
     ///
-    /// - Throws: It has more than `limit` bytes.
+    /// - Throws: An error if the body is larger than `limit` bytes.
     func wholeBody(upTo limit: Int) async throws -> [UInt8] {
         do {
             return Array(try await self.body.collect(upTo: limit).readableBytesView)
         } catch is NIOTooManyBytesError {
             throw Problem(
                 .contentTooLarge,
-                "can't \(self.method) \(self.uri.path): the body has more than the \(limit) bytes that it may have"
+                "cannot \(self.method) \(self.uri.path): the body exceeds the limit of \(limit) bytes"
             )
         }
     }

@@ -9,7 +9,7 @@ internal import ProgramRuntime
 internal import RaftKV
 internal import Synchronization
 
-/// A cluster through a node of this process.
+/// Access to a cluster through a node in this process.
 struct NodeAccess: ClusterAccess {
     let node: ClusterNode
 
@@ -21,7 +21,7 @@ struct NodeAccess: ClusterAccess {
         }
     }
 
-    /// What something asynchronous comes to, for the program's thread, which may wait.
+    /// Runs an asynchronous operation and blocks the program's thread until it completes.
     private func `await`<Value: Sendable>(
         _ body: @escaping @Sendable () async throws(ClusterError) -> Value
     ) throws(ClusterError) -> Value {
@@ -50,7 +50,7 @@ struct NodeAccess: ClusterAccess {
     func entries(of group: String, after key: [UInt8]?) throws(ClusterError) -> KeyValuePage {
         let answer = try self.node.callAndWait(.query(KeyValueQuery.items(after: key).encoded), group: group)
         guard let page = KeyValuePage(answer) else {
-            throw .node("can't read the answer: run the same weir everywhere")
+            throw .node("cannot decode the response; use the same version of weir everywhere")
         }
         return page
     }
@@ -61,18 +61,21 @@ struct NodeAccess: ClusterAccess {
         let id = try self.await { () async throws(ClusterError) in
             try await JobsClient(self.node).submit(program, isStream: isStream)
         }
-        guard let id else { throw .refused("can't submit \(program.name): too many jobs run or wait; cancel some") }
+        guard let id else {
+            throw .refused("cannot submit \(program.name): too many jobs are running or waiting; cancel some of them")
+        }
         return JobName.text(of: id)
     }
 
     func job(_ id: String, waits: Bool) throws(ClusterError) -> SubmittedJobStatus {
         let number = try Self.number(of: id)
         let job = try self.await { () async throws(ClusterError) in try await JobsClient(self.node).job(number) }
-        guard let job else { throw .refused("can't find the job '\(id)'") }
+        guard let job else { throw .refused("cannot find the job '\(id)'") }
         return SubmittedJobStatus(
             hasEnded: job.state.isTerminal,
             state: "\(job.state)",
-            result: try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))  // not before its end
+            // There is no result until the job has ended.
+            result: try? JSONDecoder().decode(ProgramResult.self, from: Data(job.detail.utf8))
         )
     }
 
@@ -82,7 +85,7 @@ struct NodeAccess: ClusterAccess {
     }
 
     private static func number(of id: String) throws(ClusterError) -> UInt64 {
-        guard let number = JobName.number(of: id) else { throw .refused("can't find the job '\(id)'") }
+        guard let number = JobName.number(of: id) else { throw .refused("cannot find the job '\(id)'") }
         return number
     }
 }

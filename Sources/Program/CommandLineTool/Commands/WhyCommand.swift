@@ -9,28 +9,29 @@ import ServingCore
 import Storage
 import WireFormat
 
-/// `weir why DIR`: says why a stream is slow, late or stuck.
+/// The command `weir why DIR`, which explains why a stream is slow, late or stuck.
 struct WhyCommand: ToolCommand {
     static let configuration = CommandConfiguration(
         commandName: "why",
-        abstract: "Say why a stream or a job of a cluster is slow, late or stuck.",
+        abstract: "Explain why a stream or a cluster job is slow, late or stuck.",
         discussion: """
-            Reads the figures that the stream writes every second into its state directory: no data, an \
-            idle split, a slow sink, splits that wait for others, a lag, checkpoints that fail, a broker \
-            that is away.
+            Reads the metrics that the stream writes to its state directory every second, and reports \
+            missing input, idle splits, slow sinks, splits that wait for other splits, lag, failing \
+            checkpoints and unreachable brokers.
 
               weir why state
               weir why state/clickstream --json
               weir why job-12
               weir why payment-api
 
-            Of the batch jobs of a cluster it says what they wait for, and how evenly their records are \
-            spread over subtasks. For a service it explains failing health checks and open circuits.
+            For a batch job on a cluster, it reports what the job is waiting for and how evenly its records \
+            are spread over subtasks. For a service, it explains failing health checks and open circuits.
             """
     )
 
     @Argument(
-        help: "What --state named, the directory of one stream below it, a job as weir jobs lists it, or a service.",
+        help: "The directory given to --state, the subdirectory of one stream, a job ID as listed by weir jobs, or a "
+            + "service.",
         completion: JobCompletion.kindOrDirectory
     )
     var place: String
@@ -47,14 +48,14 @@ struct WhyCommand: ToolCommand {
         do {
             let found = try self.statuses()
             guard !found.isEmpty else {
-                let advice = "name the directory that weir run --state was given"
-                console.note("error: can't find a stream's figures in '\(self.place)': \(advice)")
+                let advice = "specify the directory that was given to weir run --state"
+                console.note("error: cannot find stream metrics in '\(self.place)': \(advice)")
                 return .failed
             }
             self.show(found, console)
             return .done
         } catch {
-            console.note("error: can't read the figures of a stream: \(error)")
+            console.note("error: cannot read the stream metrics: \(error)")
             return .failed
         }
     }
@@ -67,7 +68,7 @@ struct WhyCommand: ToolCommand {
         }
     }
 
-    /// Shows the streams of a job as whoever manages it sees them.
+    /// Shows the streams of a cluster job as reported by the node that manages the job.
     private func askCluster(_ console: Console) -> CommandStatus {
         var quiet = self.options
         quiet.json = false
@@ -75,7 +76,7 @@ struct WhyCommand: ToolCommand {
         case .failure(let problem): return problem.status
         case .success(let job):
             guard let progress = job.progress else {
-                // For programs there is an object for each stream, and none is known.
+                // JSON output has one object per stream, and no stream is known yet.
                 if self.options.json { console.note(job.text) } else { console.write(job.report.text) }
                 return .done
             }
@@ -107,10 +108,10 @@ struct WhyCommand: ToolCommand {
         return true
     }
 
-    /// Says what waits for the actors of a program, and what they didn't take; nothing where it has none.
+    /// Shows the pending messages and dead letters of a program's actors, if it has any actors.
     private func showActors(of program: String, _ console: Console) {
         struct Anything: Decodable { init(from decoder: any Decoder) {} }
-        // Actors are known by the name of their program's file. A node of an older version has none.
+        // Actors are identified by their program's file name. Nodes of older versions have no actors.
         let name = URLText.encoded(program.split(separator: "/").last.map(String.init) ?? program)
         guard let answer = try? self.options.answer(.get, "/v1/actors?program=\(name)", as: Anything.self).text else {
             return
@@ -124,17 +125,17 @@ struct WhyCommand: ToolCommand {
         let letters = try? self.options.answer(.get, path, as: Anything.self).text
         if let reason = letters.flatMap({ ActorReport.failure(of: worst, in: $0) }) {
             console.write("  \(PlainText.line(reason))")
-            console.write("  weir actor \(PlainText.line(worst)) --send-again sends them once more")
+            console.write("  to resend the messages, run weir actor \(PlainText.line(worst)) --send-again")
         }
     }
 
-    /// Those of this directory, or of the directories in it.
+    /// Returns the stream status in this directory, or else the statuses in its subdirectories.
     private func statuses() throws(EnvironmentError) -> [StreamStatus] {
         let disk = LocalDisk()
         if let own = try StatusFile(disk: disk, directory: self.place).read() { return [own] }
         var found: [StreamStatus] = []
         for name in try disk.list(self.place).sorted() {
-            // What isn't a directory has no figures in it.
+            // Entries that are not directories contain no status file.
             guard let status = try? StatusFile(disk: disk, directory: "\(self.place)/\(name)").read() else {
                 continue
             }

@@ -4,12 +4,14 @@ private import Glibc
 import PathCalls
 import Platform
 
-/// Reads the files that users name.
+/// Functions that read the program files specified by users.
 enum ProgramFile {
-    /// A program is written by a person: whatever is larger isn't one.
+    /// The maximum size of a program.
+    ///
+    /// Programs are written by hand, so a larger file is not a program.
     static let bytesLimit = 16 << 20
 
-    /// Stands for standard input.
+    /// The path that denotes standard input.
     static let standardInput = "-"
 
     /// Reads the program at a path, or from ``standardInput``.
@@ -21,12 +23,14 @@ enum ProgramFile {
         let name = isStandardInput ? "<input>" : path
         let bytes = try self.read(descriptor, name: name)
         guard !bytes.prefix(self.sampleBytes).contains(0) else {
-            throw ProgramFileError("can't read the program '\(name)': it isn't text; name a FluentAI file")
+            throw ProgramFileError("cannot read the program '\(name)': it is not a text file; specify a FluentAI file")
         }
         return SourceFile(name: name, bytes: bytes)
     }
 
-    /// No text has a zero, and what isn't text has one soon.
+    /// The number of leading bytes that are searched for a zero byte.
+    ///
+    /// Text contains none, and binary files usually have one near the start.
     private static let sampleBytes = 8 << 10
 
     private static func read(_ descriptor: Int32, name: String) throws(ProgramFileError) -> [UInt8] {
@@ -45,7 +49,8 @@ enum ProgramFile {
             guard bytes.count <= self.bytesLimit else {
                 let limit = self.bytesLimit >> 20
                 throw ProgramFileError(
-                    "can't read the program '\(name)': it is larger than \(limit) MiB; name a FluentAI file, not its input"
+                    "cannot read the program '\(name)': it is larger than \(limit) MiB; specify a FluentAI file, not "
+                        + "its input"
                 )
             }
         }
@@ -54,12 +59,12 @@ enum ProgramFile {
     private static func error(_ code: Int32, name: String) -> ProgramFileError {
         guard code == EISDIR else { return ProgramFileError(.system("read the program '\(name)'", code: code)) }
         let inside = name.hasSuffix("/") ? "\(name)job.fl" : "\(name)/job.fl"
-        let advice = PathCalls.access(inside, R_OK) == 0 ? "did you mean '\(inside)'?" : "name a .fl file in it"
-        return ProgramFileError("can't read the program '\(name)': it is a directory; \(advice)")
+        let advice = PathCalls.access(inside, R_OK) == 0 ? "did you mean '\(inside)'?" : "specify a .fl file in it"
+        return ProgramFileError("cannot read the program '\(name)': it is a directory; \(advice)")
     }
 }
 
-/// Why a file can't be read or replaced: the text for people.
+/// An error in reading or replacing a file, with a human-readable message.
 struct ProgramFileError: Error, Hashable, Sendable {
     let message: String
 

@@ -1,21 +1,25 @@
 import Engine
 import Linearizability
 
-/// Reads the lines of queues: `enqueue` with a value, and `dequeue`, whose answer has one, or null where there was none.
+/// A reader for queue histories.
 ///
-/// `key` names the queue.
+/// An `enqueue` has a value. The response to a `dequeue` has a value, or null if the queue was empty. `key` identifies
+/// the
+/// queue.
 struct QueueHistoryReader {
     private(set) var keys = ValueNumbers()
     private(set) var values = ValueCodes()
     private(set) var processes = WaitingProcesses()
 
-    /// Nil where one failed.
+    /// The operations so far, with nil for each one that failed.
     private var recorded: [QueueOperation?] = []
 
-    /// By value of a queue, the line in which it was first enqueued.
+    /// The line on which each value of each queue was first enqueued.
     private var enqueues: [ListValue: Int] = [:]
 
-    /// The operations, in the order in which they began; times are lines.
+    /// The operations in order of invocation.
+    ///
+    /// Their times are line numbers.
     var operations: [QueueOperation] { self.recorded.compactMap(\.self) }
 
     mutating func take(_ line: HistoryLine) throws(HistoryFileError) {
@@ -29,12 +33,12 @@ struct QueueHistoryReader {
         let queue = try self.keys.number(of: line.key, line)
         var action = QueueOperation.Action.dequeue(nil)
         if line.function == .enqueue {
-            guard !line.value.has(.nil) else { throw line.error("expected a value to enqueue, which null isn't") }
+            guard !line.value.has(.nil) else { throw line.error("expected a non-null value to enqueue") }
             let value = try self.values.code(of: line.value, line)
             if let former = self.enqueues.updateValue(line.number, forKey: ListValue(value, key: queue)) {
                 throw line.error(
-                    "\(self.values.text(of: value)) is enqueued again, after line \(former); enqueue each value only once, "
-                        + "so that a dequeue says whose it is"
+                    "\(self.values.text(of: value)) was already enqueued on line \(former); enqueue each value only "
+                        + "once, so that each dequeue can be matched to its enqueue"
                 )
             }
             action = .enqueue(value)
@@ -58,7 +62,7 @@ struct QueueHistoryReader {
         guard operation.queue == queue, isDequeue == (line.function == .dequeue),
             isDequeue || answer == operation.action
         else {
-            throw line.error("the answer differs from what was asked for in line \(operation.invokedAt)")
+            throw line.error("the response does not match the invocation on line \(operation.invokedAt)")
         }
         switch line.event {
         case .ok:

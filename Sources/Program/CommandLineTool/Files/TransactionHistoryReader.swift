@@ -1,10 +1,10 @@
 import Engine
 import Linearizability
 
-/// Reads the lines of transactions over lists.
+/// A reader for histories of transactions on lists.
 ///
-/// `f` is `txn`, and the value a list of `["append", KEY, VALUE]` and `["read", KEY, LIST]`, which Jepsen calls `r`. An answer
-/// has the lists that were read, or null where nothing was ever appended.
+/// `f` is `txn`, and the value is a list of `["append", KEY, VALUE]` and `["read", KEY, LIST]` (Jepsen calls the latter
+/// `r`). A response contains the lists that were read, with null for a key to which nothing was ever appended.
 struct TransactionHistoryReader {
     private(set) var history = TransactionHistory()
     private(set) var keys = ValueNumbers()
@@ -73,10 +73,10 @@ struct TransactionHistoryReader {
     private func text(of error: TransactionHistoryError) -> String {
         switch error {
         case .repeatedAppend(let append, let time):
-            "\(self.values.text(of: append.value)) is appended to \(self.keys.texts[append.key]) again, after line \(time); "
-                + "append each value to a key only once, so that a read says whose it is"
+            "\(self.values.text(of: append.value)) was already appended to \(self.keys.texts[append.key]) on line "
+                + "\(time); append each value to a key only once, so that each value read can be matched to its append"
         case .otherOperation(let position):
-            "the answer differs from what was asked for, from operation \(position + 1) on"
+            "the response does not match the invocation, starting at operation \(position + 1)"
         case .tooLarge(let limit): "more than \(limit) transactions, operations and listed values"
         }
     }

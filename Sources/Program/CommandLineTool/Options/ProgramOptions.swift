@@ -4,7 +4,7 @@ import JobPlan
 import JobsCore
 import ProgramRuntime
 
-/// What commands that look at a program's jobs have in common.
+/// The options shared by the commands that examine a program's jobs.
 struct ProgramOptions: ParsableArguments {
     @Argument(help: "The program, a FluentAI file; '-' reads it from standard input.")
     var job: String
@@ -22,7 +22,7 @@ struct ProgramOptions: ParsableArguments {
 
     @Option(
         parsing: .unconditional,
-        help: ArgumentHelp("Worker threads, from 1 to 256. (default: one a processor)", valueName: "n"),
+        help: ArgumentHelp("The number of worker threads, from 1 to 256. (default: one per processor)", valueName: "n"),
         transform: OptionValue.parallelism
     )
     var parallelism: Int?
@@ -30,7 +30,7 @@ struct ProgramOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Memory that each job may use, as in 512MiB; above it, it uses the disk.",
+            "The memory limit of each job, as in 512MiB. Above it, the job spills to disk.",
             valueName: "size"
         ),
         transform: OptionValue.memory
@@ -40,7 +40,7 @@ struct ProgramOptions: ParsableArguments {
     @Option(
         parsing: .unconditional,
         help: ArgumentHelp(
-            "Memory that each table of a job may take before it uses the disk. (default: its part of --memory)",
+            "The memory that each table of a job may use before it spills to disk. (default: its share of --memory)",
             valueName: "size"
         ),
         transform: OptionValue.tableMemory
@@ -54,7 +54,9 @@ struct ProgramOptions: ParsableArguments {
         try ParameterDefinition.checkUnique(self.parameters)
     }
 
-    /// Reads the program, and checks that it takes the parameters that are given; nil where it has said what is wrong.
+    /// Reads the program and checks that it uses the given parameters.
+    ///
+    /// On failure, prints the errors and returns nil.
     func load(_ console: Console) -> CheckedFile? {
         let parameters = self.runOptions.parameters
         guard let checked = CheckedFile.load(self.job, parameters: parameters, console: console) else { return nil }
@@ -64,7 +66,7 @@ struct ProgramOptions: ParsableArguments {
         return problems.isEmpty ? checked : nil
     }
 
-    /// The options of a run, as far as these know them.
+    /// The run options that these command-line options determine.
     var runOptions: RunOptions {
         var options = RunOptions()
         for parameter in self.parameters { options.parameters[parameter.name] = parameter.value }

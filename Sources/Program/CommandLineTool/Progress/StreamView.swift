@@ -2,12 +2,12 @@ import CoreTypes
 import JobsCore
 import JobExecution
 
-/// What a terminal shows of a running stream, in a few lines that are drawn anew in place.
+/// The terminal display of a running stream: a few lines that are redrawn in place.
 struct StreamView: Hashable, Sendable {
     struct Line: Hashable, Sendable {
         let text: String
 
-        /// Something that somebody should look at.
+        /// Whether the line needs the user's attention.
         var isWarning = false
     }
 
@@ -32,7 +32,7 @@ struct StreamView: Hashable, Sendable {
 
     func hash(into hasher: inout Hasher) { hasher.combine(self.lines) }
 
-    /// The lines as wide as they are.
+    /// The lines at their full width.
     var lines: [Line] {
         let status = self.status
         let name = self.name.count <= Self.nameLimit ? self.name : "\(self.name.prefix(Self.nameLimit - 1))…"
@@ -49,7 +49,7 @@ struct StreamView: Hashable, Sendable {
         let (keys, bytes) = (Quantity.count(self.state.keys), Quantity.bytes(self.state.bytes))
         let disk = self.state.diskBytes > 0 ? ", \(Quantity.bytes(self.state.diskBytes)) on disk" : ""
         lines.append(self.row("windows", "\(keys) keys, \(bytes)\(disk)"))
-        lines.append(self.row("held back", self.pressure))
+        lines.append(self.row("blocked", self.pressure))
         if status.checkpointInterval != nil { lines.append(self.row("checkpoint", self.checkpoint)) }
         if let problems = self.problems { lines.append(self.row("problems", problems, isWarning: true)) }
         for text in [status.warning, status.checkpointProblem].compactMap(\.self) {
@@ -58,9 +58,9 @@ struct StreamView: Hashable, Sendable {
         return lines
     }
 
-    /// The lines for a terminal, each shorter than `columnCount` columns, in colour where it is wanted.
+    /// Returns the lines truncated to fewer than `columnCount` columns, with warnings in colour if `usesColor` is true.
     func lines(columnCount: Int, usesColor: Bool) -> [String] {
-        // The last column stays free: terminals wrap when it is written.
+        // Leave the last column empty, because terminals wrap when it is written.
         let limit = max(1, columnCount - 1)
         return self.lines.map { line in
             let text = line.text.count <= limit ? line.text : "\(line.text.prefix(limit - 1))…"
@@ -73,7 +73,7 @@ struct StreamView: Hashable, Sendable {
     }
 
     private static func flow(_ records: Int64?, _ perSecond: Int64?) -> String {
-        "\(Quantity.count(records ?? 0)) records, \(Quantity.count(perSecond ?? 0)) a second"
+        "\(Quantity.count(records ?? 0)) records, \(Quantity.count(perSecond ?? 0)) per second"
     }
 
     private var input: String {
@@ -90,13 +90,13 @@ struct StreamView: Hashable, Sendable {
         return text + self.holder
     }
 
-    private var holder: String { self.status.slowestSplit.map { "; \($0) is last" } ?? "" }
+    private var holder: String { self.status.slowestSplit.map { "; the slowest split is \($0)" } ?? "" }
 
     private var splits: String? {
         guard let count = self.status.splitCount, count > 0 else { return nil }
         var parts = ["\(count)"]
         if let idle = self.status.idleCount, idle > 0 { parts.append("\(idle) idle") }
-        if let held = self.status.heldCount, held > 0 { parts.append("\(held) wait for the others") }
+        if let held = self.status.heldCount, held > 0 { parts.append("\(held) waiting for the others") }
         if let lag = self.status.lagRecords, lag > 0 { parts.append("\(Quantity.count(lag)) records to read") }
         return parts.joined(separator: ", ")
     }

@@ -2,7 +2,7 @@ import APIClient
 import ControlAPI
 import CoreTypes
 
-/// A trace for people: a line for each span, below the one that it is a part of, with a lane that shows when it was.
+/// A human-readable trace with one line per span, indented under its parent, and a timeline bar.
 struct TraceReport {
     private let trace: String
     private let children: [String: [TraceDocument.Span]]
@@ -13,18 +13,20 @@ struct TraceReport {
 
     private static let laneWidth = 24
 
-    /// Of more parts than that the first and the last are shown.
+    /// The number of leading and trailing child spans that are shown if there are too many to show all.
     private static let firstCount = 4
     private static let lastCount = 16
 
-    /// Indentation ends there: a trace from elsewhere may be of any depth.
+    /// The maximum nesting depth.
+    ///
+    /// A trace from another system may be arbitrarily deep.
     private static let depthLimit = 32
 
     init(_ document: TraceDocument, showsAll: Bool) {
         let known = Set(document.spans.map(\.id))
         self.trace = document.trace
         self.showsAll = showsAll
-        // What a span of another system, or of a node that is gone, is the parent of stands at the top.
+        // A span whose parent is in another system, or on a node that is gone, is shown as a root.
         self.roots = document.spans.filter { $0.parent.map { !known.contains($0) } ?? true }
         self.children = Dictionary(grouping: document.spans.filter { $0.parent != nil }) { $0.parent ?? "" }
         self.start = document.spans.map(\.start).min() ?? 0
@@ -33,7 +35,7 @@ struct TraceReport {
 
     func text(of job: String) -> String {
         guard !self.roots.isEmpty else {
-            return "trace \(self.trace) of \(job): no node remembers a span of it\n"
+            return "trace \(self.trace) of \(job): no node has any of its spans\n"
         }
         let rows = self.rows(of: self.roots, depth: 0)
         let title = "trace \(self.trace) of \(job), \(Self.duration(self.end - self.start))\n"
@@ -46,7 +48,7 @@ struct TraceReport {
         var rows: [[String]] = []
         for (index, span) in spans.enumerated() {
             if hiddenCount > 0, index == Self.firstCount {
-                rows.append(["", "", "", "\(indentation)… \(hiddenCount) more: --all shows them", "", ""])
+                rows.append(["", "", "", "\(indentation)… \(hiddenCount) more; use --all to show them", "", ""])
             }
             guard hiddenCount == 0 || !(Self.firstCount..<Self.firstCount + hiddenCount).contains(index) else {
                 continue
@@ -58,14 +60,14 @@ struct TraceReport {
     }
 
     private func row(_ span: TraceDocument.Span, _ indentation: String) -> [String] {
-        let took = span.end.map { Self.duration($0 - min($0, span.start)) } ?? "runs"
+        let took = span.end.map { Self.duration($0 - min($0, span.start)) } ?? "running"
         return [
             Self.duration(span.start - self.start), took, self.lane(span), indentation + span.name, span.place,
             Self.detail(span),
         ]
     }
 
-    /// What is known of it besides; names of their own are shown without their first part.
+    /// Returns a span's failure and its Weir attributes, without the `weir.` prefix.
     private static func detail(_ span: TraceDocument.Span) -> String {
         let facts = span.attributes.sorted { $0.key < $1.key }.compactMap { name, value in
             name.hasPrefix("weir.") ? "\(name.dropFirst(5).replacing(".", with: " ")) \(value)" : nil

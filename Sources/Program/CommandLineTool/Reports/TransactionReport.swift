@@ -2,16 +2,16 @@ import JobPlan
 import Linearizability
 import WireFormat
 
-/// What `weir history` says of transactions over lists: each anomaly as a short story.
+/// The report of `weir history` for transactions on lists, with a short explanation of each anomaly.
 struct TransactionReport {
-    /// Operations of a transaction, and values of a list, that are shown at most.
+    /// The maximum number of operations shown for a transaction, and of values shown for a list.
     private static let operationLimit = 8
     private static let valueLimit = 6
 
     let history: TransactionHistory
     let anomalies: [TransactionAnomaly]
 
-    /// The JSON texts that the numbers stand for.
+    /// The JSON text of the keys, processes and values, indexed by the numbers that the history uses.
     let keys: [String]
     let processes: [String]
     let values: ValueCodes
@@ -38,7 +38,7 @@ struct TransactionReport {
         return (self.anomalies.isEmpty ? "strictly serializable: " : "not strictly serializable: ") + size
     }
 
-    // MARK: Stories
+    // MARK: Explanations
 
     private func text(of anomaly: TransactionAnomaly) -> String {
         let keys = anomaly.keys
@@ -46,37 +46,39 @@ struct TransactionReport {
             let line = "  \(self.place(of: step.transaction)) \(self.operations(of: step.transaction, keys))"
             guard let reason = step.reason else { return [line] }
             let next = index == anomaly.steps.count - 1 ? "first" : "next"
-            return [line, "    comes before the \(next), which \(self.text(of: reason))"]
+            return [line, "    precedes the \(next), which \(self.text(of: reason))"]
         }
         return (["\(anomaly.term): \(self.finding(of: anomaly))"] + steps).joined(separator: "\n")
     }
 
-    /// What was found, as a sentence.
+    /// Returns a sentence that describes the anomaly.
     private func finding(of anomaly: TransactionAnomaly) -> String {
         switch anomaly {
-        case .garbageRead(let value, _): "\(self.text(of: value)) was read, and nobody appended it"
-        case .duplicateAppend(let value, _): "\(self.text(of: value)) was appended once, and read twice in one list"
-        case .abortedRead(let value, _, _): "\(self.text(of: value)) was read, and its transaction was refused"
+        case .garbageRead(let value, _): "\(self.text(of: value)) was read, but no transaction appended it"
+        case .duplicateAppend(let value, _):
+            "\(self.text(of: value)) was appended once, but appears twice in a list that was read"
+        case .abortedRead(let value, _, _): "\(self.text(of: value)) was read, but its transaction was aborted"
         case .dirtyUpdate(let value, _, let next, _):
-            "\(self.values.text(of: next.value)) was appended behind \(self.text(of: value)), whose transaction was refused"
+            "\(self.values.text(of: next.value)) was appended after \(self.text(of: value)), whose transaction was "
+                + "aborted"
         case .intermediateRead(let value, _, _):
-            "\(self.text(of: value)) was read without what the same transaction appended behind it"
+            "\(self.text(of: value)) was read without the value that the same transaction appended after it"
         case .incompatibleOrder(let key, _):
-            "two lists of \(self.keys[key]) were read, and neither is the beginning of the other"
+            "two lists were read from \(self.keys[key]), and neither is a prefix of the other"
         case .internalInconsistency(let key, _):
-            "a transaction saw something else in \(self.keys[key]) than it had read or appended there itself"
-        case .lostAppend(let value, _, _): "\(self.text(of: value)) was acknowledged, and is missing afterwards"
-        case .cycle: "each of these comes before the next, and the last before the first"
+            "a transaction's read of \(self.keys[key]) contradicts its own earlier reads or appends"
+        case .lostAppend(let value, _, _): "\(self.text(of: value)) was acknowledged, but is missing from a later read"
+        case .cycle: "these transactions form a cycle: each precedes the next, and the last precedes the first"
         }
     }
 
     private func text(of reason: Dependency) -> String {
         switch reason {
         case .write(let value, let next):
-            "appended \(self.values.text(of: next)) behind its \(self.text(of: value))"
+            "appended \(self.values.text(of: next)) after its \(self.text(of: value))"
         case .read(let value): "read its \(self.text(of: value))"
-        case .antiDependency(let value): "appended \(self.text(of: value)), where it wasn't yet read"
-        case .realTime: "was asked for after its answer"
+        case .antiDependency(let value): "appended \(self.text(of: value)), which the earlier one did not see"
+        case .realTime: "was invoked after the earlier one had returned"
         }
     }
 
@@ -91,7 +93,7 @@ struct TransactionReport {
             "\(HistoryAnswer.lines(transaction.invokedAt, end)): process \(self.processes[Int(transaction.client)])"
     }
 
-    /// What a transaction did with some keys.
+    /// Describes a transaction's operations on the given keys.
     private func operations(of number: Int, _ keys: Set<Int>) -> String {
         let operations = self.history.transcript(of: number)
         let shown = operations.filter { keys.contains($0.key) }.prefix(Self.operationLimit)
@@ -103,11 +105,13 @@ struct TransactionReport {
         }
         let rest = operations.count - shown.count
         let isRefused = self.history.transactions[number].outcome == .refused
-        return (texts + (rest > 0 ? ["and \(rest) more"] : []) + (isRefused ? ["and is refused"] : []))
+        return (texts + (rest > 0 ? ["and \(rest) more"] : []) + (isRefused ? ["and is aborted"] : []))
             .joined(separator: ", ")
     }
 
-    /// A list, or the end of a long one.
+    /// Formats a list.
+    ///
+    /// Only the end of a long list is shown.
     private func text(of list: [Int64]) -> String {
         let shown = list.suffix(Self.valueLimit).map(self.values.text)
         return "[" + ((shown.count < list.count ? ["…"] : []) + shown).joined(separator: ", ") + "]"
@@ -147,13 +151,13 @@ struct TransactionReport {
 }
 
 extension TransactionAnomaly {
-    /// A transaction of a story, and in a cycle why it comes before the next.
+    /// A transaction in an explanation and, in a cycle, the reason why it precedes the next one.
     fileprivate struct Step {
         let transaction: Int
         var reason: Dependency?
     }
 
-    /// The transactions that show it, in the order in which they are told.
+    /// The transactions that demonstrate the anomaly, in the order in which they are reported.
     fileprivate var steps: [Step] {
         switch self {
         case .garbageRead(_, let reader), .duplicateAppend(_, let reader): [Step(transaction: reader)]
@@ -167,7 +171,7 @@ extension TransactionAnomaly {
         }
     }
 
-    /// The keys that it is about.
+    /// The keys involved in the anomaly.
     fileprivate var keys: Set<Int> {
         switch self {
         case .garbageRead(let value, _), .duplicateAppend(let value, _), .abortedRead(let value, _, _),

@@ -3,17 +3,17 @@ import HTTPTypes
 import Hummingbird
 import WireFormat
 
-/// The queues of programs.
+/// The routes for the queues of programs.
 ///
-/// | request | |
+/// | Request | Effect |
 /// | --- | --- |
-/// | `POST /v1/queues/NAME` | adds the body as the last item, at once or after `delay=10s` |
-/// | `POST /v1/queues/NAME/take?wait=20s` | removes the first item and answers it; 204 where there is none |
-/// | `POST /v1/queues/NAME/lease?for=30s` | answers the first item, which comes again unless it is finished in time |
-/// | `DELETE /v1/queues/NAME/ITEM` | finishes an item that was leased |
-/// | `GET /v1/queues/NAME` | how many items there are, and some of them, which stay |
+/// | `POST /v1/queues/NAME` | appends the body as an item, now or after `delay=10s` |
+/// | `POST /v1/queues/NAME/take?wait=20s` | removes and returns the first item, or returns 204 if there is none |
+/// | `POST /v1/queues/NAME/lease?for=30s` | returns the first item, which is redelivered unless it is finished in time |
+/// | `DELETE /v1/queues/NAME/ITEM` | finishes a leased item |
+/// | `GET /v1/queues/NAME` | returns the item counts and a page of items, without removing them |
 ///
-/// An item that was leased `attempts=5` times, and never finished, goes to the failures: `GET /v1/queues/NAME/failures`.
+/// An item that is leased `attempts=5` times without being finished is moved to `GET /v1/queues/NAME/failures`.
 struct QueueRoutes {
     let data: DataAccess
 
@@ -74,7 +74,10 @@ struct QueueRoutes {
     private func list(_ request: Request, _ queue: DataKey) async throws -> Response {
         let text = request.uri.queryParameters.get("after") ?? "0"
         guard let number = UInt64(text) else {
-            throw Problem(.badRequest, "can't begin after '\(text)': it must be what the last answer had as next")
+            throw Problem(
+                .badRequest,
+                "invalid cursor after=\(text): use the value of \"next\" from the previous response"
+            )
         }
         let extent = try await self.data.extent(of: queue)
         let page = try await self.data.items(of: queue, after: number)
@@ -92,7 +95,10 @@ struct QueueRoutes {
         let path = try RequestPath(request)
         let text = String(decoding: path.rest ?? [], as: UTF8.self)
         guard let item = Self.item(text) else {
-            throw Problem(.badRequest, "can't finish '\(text)': it must be the item of a lease, like 4521984-1")
+            throw Problem(
+                .badRequest,
+                "cannot finish '\(text)': it must be the item ID from a lease, such as 4521984-1"
+            )
         }
         let transaction = DataTransaction(
             operations: [.take(try Self.queue(of: request), number: item.number, attempt: item.attempt)]
@@ -106,7 +112,8 @@ struct QueueRoutes {
         guard case .done(let version, _, _) = try await self.data.commit(transaction, for: remembered) else {
             throw Problem(
                 .notFound,
-                "can't finish the item \(text): it is finished already, or its lease has ended and somebody else got it"
+                "cannot finish the item \(text): it is already finished, or its lease expired and another client "
+                    + "received it"
             )
         }
         return MapRoutes.response("{\"version\":\(version)}")
@@ -114,7 +121,7 @@ struct QueueRoutes {
 
     // MARK: Waiting
 
-    /// Answers an item as soon as `take` finds one.
+    /// Responds with an item as soon as `take` finds one.
     private func wait(
         _ request: Request,
         _ context: ControlContext,
@@ -126,7 +133,7 @@ struct QueueRoutes {
         defer { self.data.watch.end(ticket) }
         let end = ContinuousClock.now + .milliseconds(wait)
         let presence = await context.presence()
-        // What is taken for somebody who is gone would be lost.
+        // An item taken for a client that has disconnected would be lost.
         while !presence.isGone {
             if let item = try await take() { return MapRoutes.response(item) }
             repeat {
@@ -148,7 +155,7 @@ struct QueueRoutes {
         }
         if let known = try await remembered.answer(from: self.data) { return known.text }
         for _ in 0..<DataAccess.attemptLimit {
-            // What is remembered must be known before.
+            // The response is stored in the same transaction, so the item must be read first.
             guard let item = try await self.data.extent(of: queue).first else { return nil }
             let operation = DataTransaction.Operation.take(queue, number: item.number, attempt: item.attempt)
             let transaction = DataTransaction(operations: [operation])
@@ -169,12 +176,13 @@ struct QueueRoutes {
         guard request.headers[.idempotencyKey] == nil else {
             throw Problem(
                 .badRequest,
-                "can't remember a lease: leave the Idempotency-Key out; an item whose answer was lost comes again"
+                "a lease does not support Idempotency-Key; omit the header: if the response is lost, the item is "
+                    + "redelivered"
             )
         }
         let text = request.uri.queryParameters.get("attempts") ?? "\(Self.attempts)"
         guard let attempts = UInt16(text), attempts > 0 else {
-            throw Problem(.badRequest, "can't use attempts=\(text): it must be a number from 1 to \(UInt16.max)")
+            throw Problem(.badRequest, "cannot use attempts=\(text): it must be a number from 1 to \(UInt16.max)")
         }
         guard let failures = DataKey(failuresOf: try RequestPath(request).name) else { throw MapRoutes.longName }
         return .lease(
@@ -185,7 +193,9 @@ struct QueueRoutes {
         )
     }
 
-    /// What an answer calls an item: which one it is, and how often it was given out; nil for another text.
+    /// Parses an item ID, which consists of the item's number and its delivery attempt.
+    ///
+    /// Returns nil if it is malformed.
     static func item(_ text: String) -> (number: UInt64, attempt: UInt16)? {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let number = UInt64(parts[0]), let attempt = UInt16(parts[1]) else { return nil }

@@ -6,19 +6,19 @@ import FoundationEssentials
 import HTTPTypes
 import Hummingbird
 
-/// What the path and the query of a request say, as `/v1/maps/NAME/KEY?ttl=10s` does.
+/// The parsed path and query of a request, such as `/v1/maps/NAME/KEY?ttl=10s`.
 struct RequestPath {
-    /// What stands behind `/v1/maps/`, up to the next slash.
+    /// The path segment after `/v1/maps/`.
     let name: String
 
-    /// Everything behind that, with its slashes; nil where there is nothing.
+    /// The rest of the path after the name, including slashes, or nil if there is none.
     let rest: [UInt8]?
 
     private static let waitLimit: Int64 = 60_000
 
     init(_ request: Request) throws(Problem) { try self.init(request.uri.path) }
 
-    /// `path`: Without a query.
+    /// Parses a path without a query.
     init(_ path: String) throws(Problem) {
         let parts = path.utf8.split(separator: UInt8(ascii: "/"), maxSplits: 3)
         let decoded = parts.dropFirst(2).compactMap { PercentCoding.decode($0) }
@@ -27,27 +27,29 @@ struct RequestPath {
         else {
             throw Problem(
                 .badRequest,
-                "can't read the path: '%' must be followed by two hexadecimal digits, and names are UTF-8"
+                "cannot parse the path: '%' must be followed by two hexadecimal digits, and names must be UTF-8"
             )
         }
         self.name = name
         self.rest = decoded.count > 1 ? decoded[1] : nil
     }
 
-    /// The canonical encoding of what stands behind the name: a text, or with `key=json` any value.
+    /// Returns the canonical encoding of the key after the name.
+    ///
+    /// The key is a string, or any value with `key=json`.
     func key(of request: Request) throws -> [UInt8]? {
         guard let rest else { return nil }
         switch request.uri.queryParameters.get("key") {
         case nil, "text": return try ValueDocument.encodedKey(text: rest)
         case "json": return try ValueDocument.read(rest, "the key") { value, _ in try ValueDocument.encodedKey(value) }
         case let other?:
-            throw Problem(.badRequest, "can't read the key as '\(other)': write key=json, or nothing for a text")
+            throw Problem(.badRequest, "unknown key format '\(other)': use key=json, or omit it for a string key")
         }
     }
 
     // MARK: Queries
 
-    /// A span of time such as `ttl=10s`, in milliseconds; nil where it is missing.
+    /// Returns a duration parameter such as `ttl=10s` in milliseconds, or nil if it is missing.
     static func span(_ name: Substring, of request: Request, atLeast minimum: Int64 = 0) throws(Problem) -> Int64? {
         guard let text = request.uri.queryParameters.get(String(name)) else { return nil }
         return try self.milliseconds(of: text, for: String(name), atLeast: minimum)
@@ -56,26 +58,29 @@ struct RequestPath {
     static func milliseconds(of text: String, for name: String, atLeast minimum: Int64 = 0) throws(Problem) -> Int64 {
         let value = Int64(text).map { Constant.integer($0) } ?? .string(Array(text.utf8))
         if let problem = TimeSpan.problem(with: value, atLeast: minimum) {
-            throw Problem(.badRequest, "can't use \(name)=\(text): it \(problem); \(TimeSpan.advice)")
+            throw Problem(.badRequest, "cannot use \(name)=\(text): it \(problem); \(TimeSpan.advice)")
         }
         return TimeSpan.milliseconds(of: value) ?? 0
     }
 
-    /// How long a request may wait for what it asks: a minute at most; nil where it doesn't.
+    /// Returns the `wait` parameter, capped at one minute, or nil if the request does not wait.
     static func wait(of request: Request) throws(Problem) -> Int64? {
         try self.span("wait", of: request).map { min($0, self.waitLimit) }
     }
 
-    /// Where a page begins: the `next` of the one before.
+    /// Returns the key after which a page starts, taken from the `next` cursor of the previous page.
     static func after(of request: Request) throws(Problem) -> DataKey? {
         guard let text = request.uri.queryParameters.get("after") else { return nil }
         guard let key = self.key(fromCursor: text) else {
-            throw Problem(.badRequest, "can't begin after '\(text)': it must be what the last answer had as next")
+            throw Problem(
+                .badRequest,
+                "invalid cursor after=\(text): use the value of \"next\" from the previous response"
+            )
         }
         return key
     }
 
-    /// What people pass on without looking into it.
+    /// Returns an opaque pagination cursor for a key.
     static func cursor(of key: DataKey) -> String {
         Data(key.bytes).base64EncodedString().filter { $0 != "=" }
             .replacing("+", with: "-").replacing("/", with: "_")

@@ -6,13 +6,13 @@ import JobsCore
 internal import NodeRuntime
 import ProgramRuntime
 
-/// What the dashboard shows beside jobs and nodes.
+/// The routes that provide the dashboard with programs and metrics.
 ///
-/// | request | |
+/// | Request | Response |
 /// | --- | --- |
-/// | `GET /v1/jobs/ID/program` | the text of a job's program, and how it was submitted |
-/// | `GET /v1/jobs/ID/history` | how a running job was doing in the last hour |
-/// | `GET /v1/load` | what each node has to do, and has room for |
+/// | `GET /v1/jobs/ID/program` | the source of a job's program, and the options with which it was submitted |
+/// | `GET /v1/jobs/ID/history` | the metrics of a running job over the last hour |
+/// | `GET /v1/load` | the load and capacity of each node |
 struct FigureRoutes {
     let node: ClusterNode
     let runtime: RuntimeConfiguration
@@ -46,7 +46,12 @@ struct FigureRoutes {
 
     private func job(_ name: String) async throws -> JobCatalog.Job {
         guard let id = JobName.number(of: name), let job = try await JobsClient(self.node).job(id)
-        else { throw Problem(.notFound, "can't find the job '\(name)': the cluster knows none, or no longer") }
+        else {
+            throw Problem(
+                .notFound,
+                "cannot find the job '\(name)': it does not exist, or the cluster no longer keeps it"
+            )
+        }
         return job
     }
 }

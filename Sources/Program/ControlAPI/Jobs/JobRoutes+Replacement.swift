@@ -5,9 +5,9 @@ import HTTPTypes
 internal import JobManagement
 import JobsCore
 
-/// How a submission relates to the other jobs of the same program.
+/// The relation of a submission to the other jobs of the same program.
 struct JobDeployment {
-    /// Set if the submission must be refused when a job of the same name is newer than this.
+    /// If set, the submission is rejected when a job of the same name is newer than this one.
     var newestJob: UInt64?
     var predecessor: UInt64 = 0
 
@@ -17,12 +17,14 @@ struct JobDeployment {
 }
 
 extension JobRoutes {
-    /// The oldest open jobs of one name that are compiled to see what they define.
+    /// The maximum number of active jobs with one name that are compiled to find out what they define.
+    ///
+    /// The oldest are used.
     private static let namesakesLimit = 64
 
     /// Decides which job a program replaces.
     ///
-    /// - Throws: It conflicts with a job that runs, or cannot continue from that job's state.
+    /// - Throws: An error if the program conflicts with a running job or cannot resume from that job's state.
     func deployment(of program: JobSubmission, _ review: ProgramReview) async throws -> JobDeployment {
         let deployment = JobDeployment(predecessor: program.predecessor)
         guard program.job.isEmpty, review.definesStream || review.definesActors || program.replacesRunning else {
@@ -53,16 +55,16 @@ extension JobRoutes {
             let advice = "submit it without --replace to start from the beginning"
             if let objection = try await self.reviews.objection(toReplacing: try await self.job(old.id), with: program)
             {
-                throw Problem(.conflict, "can't continue from \(name): \(objection); \(advice)")
+                throw Problem(.conflict, "cannot resume from \(name): \(objection); \(advice)")
             }
             replacement.predecessor = try await self.predecessor(name, of: program.key)
-            replacement.remarks = ["\(name) has ended, and the program continues from its checkpoints; \(advice)"]
+            replacement.remarks = ["\(name) has ended, and the program resumes from its checkpoints; \(advice)"]
         }
         if await !self.jobs.supportsHandover { replacement.newestJob = nil }
         return replacement
     }
 
-    /// A submission without `--replace` may add a second copy of a stream, but not of actors.
+    /// Checks a submission without `--replace`, which may add a second copy of a stream but not of actors.
     private func addition(
         of program: JobSubmission,
         _ review: ProgramReview,
@@ -72,8 +74,9 @@ extension JobRoutes {
         if review.definesActors, let old = try await self.deployed(among: running).last(where: \.review.definesActors) {
             throw Problem(
                 .conflict,
-                "\(JobName.text(of: old.job.id)) runs actors or services of a program called \(program.programName): submit this one "
-                    + "with --replace to take them over, or give it another name"
+                "\(JobName.text(of: old.job.id)) already runs the actors or services of a program named "
+                    + "\(program.programName); submit this one with --replace to take them over, or give it another "
+                    + "name"
             )
         }
         let copy = running.first { !$0.checkpoints.isEmpty && $0.program.hasParameters(of: program) }
@@ -84,7 +87,7 @@ extension JobRoutes {
         return JobDeployment(predecessor: program.predecessor, remarks: remark.map { [$0] } ?? [])
     }
 
-    /// The open jobs that run the streams or the actors of a whole program, with their source.
+    /// Returns the active jobs that run the streams or the actors of a whole program, with their source.
     private func deployed(among jobs: [JobCatalog.Job]) async throws -> [(job: JobCatalog.Job, review: ProgramReview)] {
         var found: [(job: JobCatalog.Job, review: ProgramReview)] = []
         for listed in jobs.filter({ !$0.state.isTerminal }).prefix(Self.namesakesLimit) {
@@ -107,12 +110,12 @@ extension JobRoutes {
         let names = candidates.map { JobName.text(of: $0.id) }
         throw Problem(
             .conflict,
-            "can't tell which job to replace: \(names.joined(separator: ", ")) run \(program.programName); name one, "
-                + "as in --replace --from \(names[0])"
+            "cannot determine which job to replace: \(names.joined(separator: ", ")) all run \(program.programName); "
+                + "specify one, as in --replace --from \(names[0])"
         )
     }
 
-    /// The newest job of a program, if it was cancelled or has failed and no other job has continued from it.
+    /// Returns the newest job of a program if it was cancelled or has failed and no other job has resumed from it.
     private static func interrupted(among namesakes: [JobCatalog.Job], in jobs: [JobCatalog.Job]) -> JobCatalog.Job? {
         guard let last = namesakes.last(where: { $0.program.job.isEmpty && !$0.checkpoints.isEmpty }),
             last.state != .finished
@@ -123,7 +126,7 @@ extension JobRoutes {
         return isOutdated ? nil : last
     }
 
-    /// - Throws: The job is replacing another one, or is being replaced.
+    /// Throws if the job is replacing another job or is being replaced.
     static func checkHasNoHandover(_ id: UInt64, in jobs: [JobCatalog.Job]) throws {
         guard let new = jobs.first(where: { $0.handover != nil && ($0.id == id || $0.program.predecessor == id) })
         else { return }
@@ -139,7 +142,7 @@ extension JobRoutes {
         try await self.checkIsUpgraded(to: "replace \(name) while it runs")
         var objection: String?
         if !program.savepoint.isEmpty {
-            objection = "a replacement continues from the job's last checkpoint, not from a savepoint"
+            objection = "a replacement resumes from the job's last checkpoint, not from a savepoint"
         } else if await self.node.workerNodes.with(program.labels).isEmpty {
             objection = "no node has the labels \(program.labels)"
         } else {
@@ -148,26 +151,30 @@ extension JobRoutes {
         guard let objection else { return }
         throw Problem(
             .conflict,
-            "can't replace \(name): \(objection); \(name) keeps running: correct that, or cancel it and submit the "
-                + "program without --replace"
+            "cannot replace \(name): \(objection); \(name) keeps running; fix the problem, or cancel the job and "
+                + "submit the program without --replace"
         )
     }
 
     private func checkIsUpgraded(to purpose: String) async throws {
         guard await !self.jobs.supportsHandover else { return }
-        throw Problem(.conflict, "can't \(purpose): some nodes run an older version of Weir; upgrade them first")
+        throw Problem(.conflict, "cannot \(purpose): some nodes run an older version of Weir; upgrade them first")
     }
 
-    /// The error for a submission that the catalog has refused.
+    /// Returns the error for a submission that the catalog has rejected.
     func refusal(of program: JobSubmission, newestJob: UInt64?) async throws -> Problem {
         guard newestJob != nil, try await self.jobs.all().count(where: { !$0.state.isTerminal }) < JobCatalog.jobsLimit
         else {
-            return Problem(.tooManyRequests, "can't take the job: \(JobCatalog.jobsLimit) run or wait; cancel some")
+            return Problem(
+                .tooManyRequests,
+                "cannot accept the job: \(JobCatalog.jobsLimit) jobs are already running or waiting; cancel some of "
+                    + "them"
+            )
         }
         return Problem(
             .conflict,
-            "can't replace \(program.programName): another request has changed its jobs meanwhile; see 'weir jobs', and "
-                + "try again"
+            "cannot replace \(program.programName): another request has changed its jobs in the meantime; check 'weir "
+                + "jobs' and try again"
         )
     }
 }

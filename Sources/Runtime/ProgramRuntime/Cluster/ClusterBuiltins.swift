@@ -9,7 +9,7 @@ internal import PathCalls
 internal import Platform
 internal import RaftKV
 
-/// Handles the builtins for cluster membership and Raft key-value groups.
+/// The handler for the builtins for cluster membership and Raft key-value groups.
 struct ClusterBuiltins {
     let context: ProgramContext
     let handles: ProgramHandles
@@ -46,14 +46,14 @@ struct ClusterBuiltins {
         }
     }
 
-    // MARK: Asking
+    // MARK: Queries
 
     private func status(at range: SourceRange) throws(EvaluationError) -> NodeStatus {
         if self.context.isClusterOfOne { return .ofOne }
         return try self.context.askCluster(range) { access throws(ClusterError) in try access.status() }
     }
 
-    /// The value of `cluster:nodes`, `cluster:node-count`, `cluster:self` or `cluster:leader`.
+    /// Returns the value of `cluster:nodes`, `cluster:node-count`, `cluster:self` or `cluster:leader`.
     static func json(answering builtin: Builtin, from status: NodeStatus) -> [UInt8] {
         switch builtin {
         case .clusterNodes: self.json(status.nodes.filter(\.isUp))
@@ -69,10 +69,10 @@ struct ClusterBuiltins {
         self.forms.note(try self.status(at: hook.range).nodes)
     }
 
-    /// Sees who has come and gone, where the program wants to hear of that.
+    /// Checks which nodes have joined or left, if the program has hooks for those events.
     mutating func lookAtNodes() {
         guard !self.forms.hooks.isEmpty, let status = try? self.context.membership.access?.status() else { return }
-        // While nobody leads nobody can say who is there.
+        // Without a leader, the membership is not reliable.
         if status.hasLeader { self.forms.note(status.nodes) }
     }
 
@@ -86,11 +86,15 @@ struct ClusterBuiltins {
     static func json(_ value: some Encodable) -> [UInt8] {
         let encoder = JSONEncoder()
         encoder.outputFormatting = [.sortedKeys, .withoutEscapingSlashes]
-        guard let data = try? encoder.encode(value) else { preconditionFailure("texts and numbers always encode") }
+        guard let data = try? encoder.encode(value) else {
+            preconditionFailure("encoding strings and numbers cannot fail")
+        }
         return Array(data)
     }
 
-    /// What isn't JSON is text: others may have stored it.
+    /// Parses stored bytes as JSON.
+    ///
+    /// Other clients may have stored bytes that are not JSON, and these become a string.
     func value(
         ofJSON text: [UInt8],
         in arena: inout Arena,
@@ -113,7 +117,7 @@ struct ClusterBuiltins {
         do {
             try json.append(value, to: &buffer)
         } catch {
-            let reason = "its value must be text, a number, a list or a map of at most \(byteLimit >> 20) MiB"
+            let reason = "its value must be a string, a number, a list or a map of at most \(byteLimit >> 20) MiB"
             throw EvaluationError(.invalidArgument(operation: builtin.name, reason: reason), at: range)
         }
         return buffer.bytes.array
@@ -127,7 +131,7 @@ struct ClusterBuiltins {
 
     private mutating func join(_ arguments: [Value], at range: SourceRange) throws(EvaluationError) -> Value {
         guard arguments[0].isText else {
-            throw self.invalid(.clusterJoin, "the cluster's name must be text", at: range)
+            throw self.invalid(.clusterJoin, "the cluster's name must be a string", at: range)
         }
         let wish = try self.wish(arguments[0].text.string, arguments.count > 1 ? arguments[1] : .nil, at: range)
         guard let joining = self.context.options.joining else {
@@ -145,15 +149,16 @@ struct ClusterBuiltins {
         return .nil
     }
 
-    /// A submitted program is a member already, so `cluster:join` only checks the name of its cluster.
+    /// Checks the cluster name in `cluster:join`, which is all that it does in a submitted program because that is
+    /// already a member.
     private func checkIsMember(of name: String, at range: SourceRange) throws(EvaluationError) {
         if let actual = try self.status(at: range).name, actual != name {
-            let message = "can't join '\(name)': this program was submitted to the cluster '\(actual)'"
+            let message = "cannot join '\(name)': this program was submitted to the cluster '\(actual)'"
             throw EvaluationError(.host(message: message), at: range)
         }
         self.context.observer.log(
             .info,
-            "cluster:join: the program runs on a cluster already, so the options are ignored"
+            "cluster:join: the program is already running on a cluster, so the options are ignored"
         )
     }
 
@@ -200,7 +205,7 @@ struct ClusterBuiltins {
             switch role.isText ? role.text.string : "" {
             case "voter": roles.insert(.voter)
             case "worker": roles.insert(.worker)
-            default: throw self.invalid(.clusterJoin, "a role is 'voter or 'worker", at: range)
+            default: throw self.invalid(.clusterJoin, "a role must be 'voter or 'worker", at: range)
             }
         }
         return roles
@@ -208,7 +213,9 @@ struct ClusterBuiltins {
 
     // MARK: Files
 
-    /// Beside the program's working directory: that of the Raft node whose function is being called.
+    /// Returns the file name from the arguments.
+    ///
+    /// The default is a file in the working directory, named after the Raft node whose function is being called.
     private func fileName(
         _ arguments: ArraySlice<Value>,
         _ builtin: Builtin,
@@ -220,11 +227,11 @@ struct ClusterBuiltins {
             return (self.forms.running.map { self.forms.raftNodes[$0].name } ?? "program") + ".json"
         }
         guard given.isText, given.count > 0 else {
-            throw self.invalid(builtin, "the file's name must be text", at: range)
+            throw self.invalid(builtin, "the file name must be a string", at: range)
         }
         let name = given.text.string
         guard !GuardedPaths.include(name) else {
-            throw self.invalid(builtin, "'\(name)' is the node's own, which no program reaches", at: range)
+            throw self.invalid(builtin, "'\(name)' belongs to the node, and programs cannot access it", at: range)
         }
         return name
     }
@@ -252,7 +259,9 @@ struct ClusterBuiltins {
             }
             return try JSONReader.read(copy.text, in: &arena)
         } catch let error as JSONError {
-            let message = "can't read '\(name)': it isn't what write-to-disk writes: \(error); restore or remove it"
+            let message =
+                "cannot read '\(name)': it is not in the format that write-to-disk produces: \(error); restore or "
+                + "remove it"
             throw EvaluationError(.host(message: message), at: range)
         } catch let error as EvaluationError {
             throw error

@@ -6,7 +6,9 @@ internal import Engine
 internal import FluentSyntax
 internal import Platform
 
-/// A lock that the program holds: whatever it changes meanwhile counts only if it does.
+/// A lock that the program holds.
+///
+/// The program's writes commit only if it still holds the lock.
 struct HeldLock {
     let name: String
     let key: DataKey
@@ -24,14 +26,17 @@ struct HeldLock {
         let advice = "give it a longer :lease"
         return .host(
             message:
-                "the lock \(self.name) was lost: for \(self.leaseMilliseconds) ms its holder had changed nothing; \(advice)"
+                "the lock \(self.name) was lost: its lease expired after \(self.leaseMilliseconds) ms without a write "
+                + "by its holder; \(advice)"
         )
     }
 }
 
-/// Queues and locks outside of transactions.
+/// Queues and locks outside transactions.
 extension DataBuiltins {
-    /// Leases the first item of a queue; nil where none comes.
+    /// Leases the first item of a queue.
+    ///
+    /// Returns nil if no item arrives in time.
     mutating func leaseItem(
         _ arguments: [Value],
         of queue: DataReference,
@@ -69,13 +74,13 @@ extension DataBuiltins {
         repeat {
             let outcome = try self.send([], [lease], calls)
             guard case .done(_, let items) = outcome else { throw DataCalls.refusal(outcome) }
-            // An item whose answer was lost comes again when its time is over.
+            // If the response was lost, the item is redelivered when its lease expires.
             if let item = items.last { return item }
         } while !calls.isOver
         return nil
     }
 
-    /// The `:wait` of a call, which may stand behind its arguments.
+    /// Returns the `:wait` option of a call, which may follow its arguments.
     static func patience(
         _ options: ArraySlice<Value>,
         for builtin: Builtin,
@@ -84,7 +89,7 @@ extension DataBuiltins {
         try options.first?.option("wait")?.milliseconds(atLeast: 0, for: builtin, at: range) ?? 0
     }
 
-    /// Takes something as soon as a queue has an item, or gives up.
+    /// Calls `take` whenever the queue has an item, until it succeeds or the timeout expires.
     mutating func waitForItem<Item, Failure: Error>(
         of key: DataKey,
         _ calls: DataCalls,
@@ -107,7 +112,7 @@ extension DataBuiltins {
         }
     }
 
-    /// - Returns: Whether the item was still with this program.
+    /// Finishes a leased item, and returns whether this program still held the lease.
     mutating func finishItem(
         _ value: Value,
         of queue: DataReference,
@@ -129,9 +134,10 @@ extension DataBuiltins {
 
     // MARK: Locks
 
-    /// Has a transaction committed if this program still has its locks, which begin their time again.
+    /// Commits a transaction if this program still holds its locks, and renews their leases.
     ///
-    /// `value`: What the call under way comes to if the transaction counts; nil where that depends on its outcome.
+    /// `value` is the result of the current call if the transaction commits, or nil if the result depends on the
+    /// outcome.
     mutating func send(
         _ reads: [DataTransaction.Read],
         _ operations: [DataTransaction.Operation],
@@ -162,7 +168,9 @@ extension DataBuiltins {
         return outcome
     }
 
-    /// Takes a lock or, with a second argument, gives it back; a run that goes on holds what the one before it did.
+    /// Acquires a lock, or releases it if there is a second argument.
+    ///
+    /// A restarted run holds the locks of the previous run.
     mutating func useLock(
         _ lock: DataReference,
         _ arguments: [Value],
@@ -170,7 +178,7 @@ extension DataBuiltins {
         in arena: inout Arena
     ) throws(EvaluationError) -> Value {
         let isTaking = arguments.count == 1
-        // The transaction that took it wrote the note.
+        // The transaction that acquired the lock also wrote the journal entry, so their versions are equal.
         let token = self.journal.isReplaying ? self.journal.left.first?.version : nil
         if token != nil, !isTaking { self.locks.removeAll { $0.name == lock.name } }
         _ = try self.journal.performOnce(arguments, at: range, in: &arena) { _ throws(EvaluationError) in
@@ -184,7 +192,7 @@ extension DataBuiltins {
     private mutating func takeLock(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
         let key = DataPlace.lock(lock.name).dataKey
         guard !self.locks.contains(where: { $0.key == key }) else {
-            let reason = "this program holds \(lock.name) already, and would wait for itself"
+            let reason = "this program already holds \(lock.name), so it would deadlock"
             throw EvaluationError(.invalidArgument(operation: Builtin.withLock.name, reason: reason), at: range)
         }
         let calls = try self.calls(lock.timeoutMilliseconds, at: range)
@@ -210,7 +218,8 @@ extension DataBuiltins {
             if case .done(let token, _) = try self.send([isFree], [take], calls, answering: Value.nil) { return token }
             guard !calls.isOver else {
                 let reason =
-                    "others have held \(lock.name) for \(lock.timeoutMilliseconds) ms; try it later, or give it a longer :timeout"
+                    "timed out after \(lock.timeoutMilliseconds) ms waiting for \(lock.name); try again later, or give "
+                    + "it a longer :timeout"
                 throw .invalidArgument(operation: Builtin.withLock.name, reason: reason)
             }
             let watching = watch ?? DataWatch(calls.log) { $0[key] == nil }
@@ -219,7 +228,9 @@ extension DataBuiltins {
         }
     }
 
-    /// - Throws: Others may have had it, while the program did what only its holder may.
+    /// Releases a lock.
+    ///
+    /// Throws if it was lost, because another program may then have held it during the critical section.
     private mutating func giveBack(_ lock: DataReference, at range: SourceRange) throws(EvaluationError) {
         guard let place = self.locks.firstIndex(where: { $0.name == lock.name }) else { return }
         let held = self.locks.remove(at: place)

@@ -4,7 +4,7 @@ internal import FluentSyntax
 internal import JobExecution
 internal import Synchronization
 
-/// A stream that takes its input to be in order of time, and is run again without that where a record shows that it isn't.
+/// A stream that assumes that its input is ordered by time, and reruns without that assumption if a record violates it.
 final class ReorderedStream: JobDriver {
     private struct State {
         var job: StreamJob
@@ -16,14 +16,16 @@ final class ReorderedStream: JobDriver {
     private let state: Mutex<State>
     let id: JobID
 
-    /// What summaries say of the second run.
+    /// The note in the summary of the second run.
     static let summaryNote =
-        "the input isn't in order of time: it was read again, and windows were kept until all of it was read"
+        "the input is not ordered by time, so it was read again and windows were kept open until the end of the input"
 
+    /// Creates the stream.
+    ///
     /// - Parameters:
-    ///   - first: Delivers nothing before it has read everything.
-    ///   - note: Takes what people should know.
-    ///   - makeAgain: Makes the run in which no record is late.
+    ///   - first: The first run, which delivers no output until it has read all input.
+    ///   - note: A function that receives messages for the user.
+    ///   - makeAgain: A function that creates the second run, in which no record is late.
     init(
         _ first: StreamJob,
         note: @escaping @Sendable (String) -> Void,
@@ -40,15 +42,16 @@ final class ReorderedStream: JobDriver {
         let summary = first.run()
         guard let record = first.disorder, self.state.withLock({ !$0.isCancelled }) else { return summary }
         self.note(
-            "the input isn't in order of time: the record of \(Timestamp.text(record.time)) at \(record.place.resource), "
-                + "offset \(record.place.offset), comes when the windows of its time are over. All is read again, and windows "
-                + "are kept until then; say by how much records may be late with :watermark to have results earlier"
+            "the input is not ordered by time: the record with time \(Timestamp.text(record.time)) at "
+                + "\(record.place.resource), offset \(record.place.offset), arrived after its windows had closed. The "
+                + "input is read again, and windows are kept open until its end; to get results earlier, use "
+                + ":watermark to specify how late records may be"
         )
         let next: StreamJob
         do {
             next = try self.makeAgain()
         } catch {
-            self.note("it can't be begun again: \(error)")
+            self.note("cannot restart the stream: \(error)")
             return summary
         }
         let isCancelled = self.state.withLock { state in

@@ -9,7 +9,7 @@ internal import JobPlan
 internal import Platform
 internal import Synchronization
 
-/// Finds the actors that the name of a type stands for.
+/// A resolver that finds the actors for a type name.
 struct SinkActors: Sendable {
     /// The mailboxes of one type.
     struct Mailboxes: Sendable {
@@ -24,7 +24,9 @@ struct SinkActors: Sendable {
     /// Whether no other program shares the store.
     private let isAlone: Bool
 
-    /// A cluster may start a stream a moment before it publishes the actors.
+    /// The maximum number of attempts to find a type.
+    ///
+    /// A cluster may start a stream shortly before it publishes the actors.
     private static let attemptLimit = 50
     private static let pauseMilliseconds: Int64 = 200
 
@@ -42,7 +44,10 @@ struct SinkActors: Sendable {
             let found = try self.published(type, client)
             guard found.count < 2 else {
                 let programs = found.map(\.program).sorted().joined(separator: " and ")
-                throw StoreFailure("\(programs) export a type of this name; rename one", isTransient: false)
+                throw StoreFailure(
+                    "\(programs) each export a type with this name; rename one of them",
+                    isTransient: false
+                )
             }
             if let only = found.first { return only }
             Wakeup().wait(milliseconds: Self.pauseMilliseconds)
@@ -129,12 +134,16 @@ final class SinkTarget: Sendable {
         return key
     }
 
-    /// Removes a private marker; one that stays behind is only a few bytes.
+    /// Removes a private marker.
+    ///
+    /// A failure is ignored, because a leftover marker takes only a few bytes.
     func removeMarker(_ key: DataKey) {
         _ = try? self.store.client(timeoutMilliseconds: 0).commit(DataTransaction(operations: [.remove(key)]))
     }
 
-    /// Returns where records go; the first call may wait for the store.
+    /// Returns the routing of records.
+    ///
+    /// The first call may wait for the store.
     func routing() throws(StoreFailure) -> RecordRouting {
         try self.resolved.withLock { known throws(StoreFailure) in
             if let known { return known }
@@ -154,25 +163,31 @@ final class SinkTarget: Sendable {
             return .items(queue)
         case .actors(let actors):
             guard let found = try actors?.find(self.name, with: self.client()) else {
-                throw StoreFailure("only the process that coordinates the job knows them", isTransient: false)
+                throw StoreFailure("only the process that coordinates the job can resolve actors", isTransient: false)
             }
             guard found.placement == .keyed || found.placement == .singleton else {
-                let message = "a record can't name one of them; define the type with :placement 'keyed or 'singleton"
+                let message =
+                    "a record cannot address an actor of this type; define the type with :placement 'keyed or "
+                    + "'singleton"
                 throw StoreFailure(message, isTransient: false)
             }
             let address = ActorAddress(program: found.program, type: self.name)
-            guard let first = address.dataKey else { throw StoreFailure("their name is too long", isTransient: false) }
+            guard let first = address.dataKey else {
+                throw StoreFailure("the type's name is too long", isTransient: false)
+            }
             return .messages(first, isKeyed: found.placement == .keyed, Envelope(isForeign: found.isForeign))
         }
     }
 }
 
-/// Turns the records of a job into operations of the store.
+/// The mapping from a job's records to operations on the store.
 enum RecordRouting: Sendable {
     case entries(space: String)
     case items(DataKey)
 
-    /// The key is that of the type's only actor, and the prefix of the keys of a keyed type.
+    /// Messages to actors.
+    ///
+    /// The key is that of a singleton, or the key prefix of a keyed type.
     case messages(DataKey, isKeyed: Bool, Envelope)
 
     /// Checks the lengths of an encoded key and value; a record without a key has a key of length 0.
@@ -187,11 +202,12 @@ enum RecordRouting: Sendable {
             let message =
                 keyCount == 0
                 ? "a record has no key; emit a key that is not nil, group the records, or give them a field :key"
-                : "a key takes \(keyCount) bytes, and may take \(keyLimit); choose a shorter key"
+                : "a key has \(keyCount) bytes, but the limit is \(keyLimit); choose a shorter key"
             throw StoreFailure(message, isTransient: false)
         }
         guard valueCount > DataLimits.valueBytes else { return }
-        let message = "a value takes \(valueCount) bytes, and may take \(DataLimits.valueBytes); divide it"
+        let message =
+            "a value has \(valueCount) bytes, but the limit is \(DataLimits.valueBytes); split it into smaller values"
         throw StoreFailure(message, isTransient: false)
     }
 

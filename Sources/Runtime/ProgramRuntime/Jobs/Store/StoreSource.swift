@@ -21,9 +21,11 @@ final class StoreSource: RetainingSource {
     private let hasCheckpoints: Bool
     private let splitName = Mutex<String?>(nil)
 
-    /// Ends the name of a split whose records are acknowledged as soon as they are read.
+    /// The suffix of the name of a split whose records are acknowledged as soon as they are read.
     private static let uncheckpointedSuffix = "!"
 
+    /// The position of the first record.
+    ///
     /// Items and changes are numbered from 1.
     private static let firstPosition: Int64 = 1
 
@@ -114,7 +116,7 @@ final class StoreSource: RetainingSource {
     }
 
     private var endless: ConnectorError {
-        ConnectorError(.user, retry: .never, "can't read \(self.summary) to its end: only a stream can read it")
+        ConnectorError(.user, retry: .never, "cannot read \(self.summary) to its end: only a stream can read it")
     }
 
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] { throw self.endless }
