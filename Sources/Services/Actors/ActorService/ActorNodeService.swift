@@ -10,23 +10,25 @@ internal import Platform
 internal import Synchronization
 package import Telemetry
 
-/// Runs this node's share of the actors of every program whose job has not ended.
+/// A service that runs this node's share of the actors of every program whose job has not ended.
 ///
 /// Isolation: any thread.
 package final class ActorNodeService: NodeService, DataFollower {
     package typealias Compiler = @Sendable (ActorProgram) throws -> (actors: CompiledActors, limits: MachineLimits)
 
     private struct State {
-        /// What the cluster has of programs with actors, by their names.
+        /// The cluster's programs that have actors, by program name.
         var programs: [String: DataStore.Row] = [:]
 
-        /// The newest entry of the log that was looked at; nil before the first.
+        /// The newest log entry that has been processed, or nil before the first.
         var seen: UInt64?
 
-        /// Jobs that haven't ended.
+        /// The jobs that have not ended.
         var jobs: Set<UInt64> = []
 
-        /// That of ``DataPlaces``, and when this node first had a share of the work in it.
+        /// The incarnation from ``DataPlaces``.
+        ///
+        /// `arrival` is the time at which this node first got a share of the work in it.
         var life: UInt64?
         var arrival: Duration?
     }
@@ -34,13 +36,16 @@ package final class ActorNodeService: NodeService, DataFollower {
     private struct Host {
         let job: UInt64
 
-        /// What actors have in memory ends with it: their watchers have heard so, and others have begun in their place.
+        /// The node incarnation that this host belongs to.
+        ///
+        /// In-memory actor state ends with the incarnation, because watchers have been notified of the loss and
+        /// replacement actors have started.
         let life: UInt64?
 
-        /// Of the row that it runs.
+        /// The version of the program row that the host runs.
         let version: UInt64
 
-        /// Nil where this node can't run it.
+        /// The running actors, or nil if this node cannot run the program.
         let system: ActorSystem?
     }
 
@@ -54,14 +59,16 @@ package final class ActorNodeService: NodeService, DataFollower {
     private let state = Mutex(State())
     private let clock = SystemMonotonicClock()
 
-    /// Programs that a node finds within so long after its arrival may be older than that.
+    /// The period after a node's arrival during which the programs that it finds may have started before it arrived.
     private static let catchingUp = Duration.seconds(10)
 
-    /// By the names of programs; changed on the thread alone.
+    /// The hosts by program name, modified only on `thread`.
     private let hosts = Mutex<[String: Host]>([:])
     private let thread: WorkThread
 
-    /// `output` receives what the actors of a job print and log.
+    /// Creates the service.
+    ///
+    /// `output` receives the lines that a job's actors print and log.
     package init(
         node: ClusterNode,
         data: ClusterDataLog,
@@ -80,7 +87,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         self.output = output
         self.thread = try WorkThread(name: "weir-actors")
         data.add(self)
-        // Released nodes address actor messages to the kind of the store, which sends none of its own.
+        // Released versions address actor messages to the store's message kind, which the store itself does not use.
         node.post { $0.attach(self, observing: nil, receiving: .data) }
     }
 
@@ -124,7 +131,7 @@ package final class ActorNodeService: NodeService, DataFollower {
             return changes == nil || !keys.isEmpty || isAnotherLife
         }
         guard hasNews else { return }
-        // Before their systems see the same change.
+        // This must happen before the actor systems see the same change.
         let versions = self.state.withLock { $0.programs.mapValues(\.version) }
         for (name, host) in self.hosts.withLock({ $0 }) {
             host.system?.expect(version: host.life == places.life ? versions[name] ?? 0 : .max)
@@ -165,7 +172,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         add("actors_active", "Actors of this node that have messages.", .gauge, \.activeCount)
     }
 
-    /// Begins and ends what is to run here.
+    /// Starts and stops actor systems to match the programs that should run on this node.
     private func look() {
         let (life, programs, jobs) = self.state.withLock { ($0.life, $0.programs, $0.jobs) }
         let wanted = programs.compactMapValues { row in
@@ -185,7 +192,7 @@ package final class ActorNodeService: NodeService, DataFollower {
         self.hosts.withLock { [hosts] in $0 = hosts }
     }
 
-    /// `earlier`: What runs the actors that the program had before.
+    /// Starts a program's actors, reusing `earlier`, the system that ran the program's previous version.
     private func run(
         _ program: ActorProgram,
         _ version: UInt64,

@@ -5,23 +5,25 @@ package import FluentSyntax
 package import JobPlan
 package import WireFormat
 
-/// The actors of a program as a cluster has them: with this each node can run them.
+/// The stored form of a program's actors, from which any node of the cluster can run them.
 package struct ActorProgram: Hashable, Sendable {
     private struct Definition: Hashable, Sendable {
         let name: String
         let range: SourceRange
 
-        /// As ``OptionValues`` writes them.
+        /// The option values, encoded by ``OptionValues``.
         let values: [UInt8]
     }
 
-    /// What the functions of actors may do for one message.
+    /// The resource limits for handling one message.
     private struct Limits: Hashable, Sendable {
         var steps: Int64
         var memoryBytes: Int64
     }
 
-    /// The job that runs the program; its actors run as long as that does.
+    /// The job that runs the program.
+    ///
+    /// The actors run for as long as the job does.
     package var job: UInt64 = 0
     private let sourceName: String
     private let source: [UInt8]
@@ -30,12 +32,14 @@ package struct ActorProgram: Hashable, Sendable {
     private let definitions: [Definition]
     package private(set) var outlines: [ActorOutline]
 
-    /// The names of its services.
+    /// The names of the program's services.
     package private(set) var services: [String] = []
 
     package static let space = KeySpace.programs.rawValue
 
-    /// `lambdas`: Those of the program.
+    /// Creates the stored form of a program's actors.
+    ///
+    /// `lambdas` is the index of the program's functions.
     package init(
         _ definitions: [ActorDefinition],
         _ actors: CompiledActors,
@@ -58,23 +62,28 @@ package struct ActorProgram: Hashable, Sendable {
         self.definitions = encoded
     }
 
-    /// Whether it is the same text as another one, evaluated at least as far.
+    /// Returns whether this program has the same source as `other` and has been evaluated at least as far.
     package func includes(_ other: ActorProgram) -> Bool {
         self.source == other.source && self.progress >= other.progress
     }
 
-    /// The first definition, that of all functions, has the place of the form that was next.
+    /// How far the top level has been evaluated.
+    ///
+    /// The first definition covers all functions, and its range is that of the next form to evaluate.
     private var progress: (Int, Int) { (self.definitions.count, self.definitions.first?.range.start ?? 0) }
 
-    /// Grows as the top level defines more.
+    /// A number that increases as the top level adds definitions.
     package var revision: Int64 { Int64(self.progress.0) << 32 | Int64(self.progress.1) }
 
     package var sourceFile: SourceFile { SourceFile(name: self.sourceName, bytes: self.source) }
 
-    /// Where a cluster has the actors of a program; nil where its name is too long.
+    /// Returns the key under which the cluster stores a program's actors, or nil if the name is too long.
     package static func key(of program: String) -> DataKey? { DataKey(Self.space, program.utf8) }
 
-    /// - Throws: The program doesn't check here: another version of Weir wrote it.
+    /// Compiles the actors from the stored source.
+    ///
+    /// Throws an error if the program fails the checks on this node, which means that another version of Weir stored
+    /// it.
     package func compiled(
         checking connectors: any ConnectorChecking,
         timeZones: (Program, _ parameters: [String: String]) -> TimeZones
@@ -91,7 +100,7 @@ package struct ActorProgram: Hashable, Sendable {
         return (try CompiledActors(definitions, parameters: self.parameters), limits)
     }
 
-    // MARK: Bytes
+    // MARK: Encoding
 
     private static let form: UInt8 = 1
 

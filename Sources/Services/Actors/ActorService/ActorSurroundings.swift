@@ -2,29 +2,34 @@ internal import ActorsCore
 package import Engine
 package import Telemetry
 
-/// What the process that runs actors does for them.
+/// The services that the hosting process provides to actors.
 package struct ActorSurroundings: Sendable {
-    /// Gets what actors print and log, once it counts; from any thread, and returns at once.
+    /// Receives the lines that actors print and log, after they commit.
+    ///
+    /// It is called from any thread and must return immediately.
     let tell: @Sendable (ActorStep.Line) -> Void
 
-    /// Gets the steps that belong to traces.
+    /// The recorder for steps that belong to traces.
     package var recorder: SpanRecorder?
 
-    /// A directory that belongs to the log and outlasts the process, for ``StepMarks``.
+    /// The directory for ``StepMarks``, which belongs to the log and outlives the process.
     package var directory: String?
 
-    /// Sends a frame to a node, and returns at once; it can be lost.
+    /// Sends a frame to a node without blocking.
     ///
-    /// Nil where this process runs all actors that aren't durable.
+    /// The frame may be lost.
+    ///
+    /// This is nil if this process runs all transient actors.
     package var transmit: (@Sendable (_ frame: [UInt8], _ node: UInt32) -> Void)?
 
     /// The eventually consistent data of this process.
     package var eventual: (any EventualStore)?
 
-    /// Whether other nodes may have run the actors before this one: then some are about to come from there.
+    /// Whether other nodes may have started the actors before this node, in which case some actors are about to move
+    /// here.
     package var isLate = false
 
-    /// Starts the program's tasks, and performs the external calls of clauses and tasks.
+    /// The host that starts the program's tasks and performs the external calls of clauses and tasks.
     package var environment: (any TaskHosting)?
 
     package init(tell: @escaping @Sendable (ActorStep.Line) -> Void) { self.tell = tell }
@@ -34,16 +39,16 @@ package struct ActorSurroundings: Sendable {
     }
 }
 
-/// What the actors of a program have done in one process.
+/// The metrics of a program's actors in one process.
 package struct ActorFigures: Sendable {
     package internal(set) var messageCount = 0
 
-    /// Those of them that failed, or that no clause took.
+    /// The number of messages that failed or matched no clause.
     package internal(set) var refusalCount = 0
 
-    /// Turns that were in vain, as others had changed what they read.
+    /// The number of turns that were discarded because the data that they read had changed.
     package internal(set) var conflictCount = 0
 
-    /// Actors that have messages now.
+    /// The number of actors that have pending messages.
     package internal(set) var activeCount = 0
 }

@@ -10,12 +10,12 @@ internal import Platform
 internal import Synchronization
 internal import Telemetry
 
-/// Runs the actors of a program whose mailboxes and states are in a ``DataLog``: threads give them their letters.
+/// A thread pool that delivers messages to a program's actors, whose mailboxes and states are stored in a ``DataLog``.
 ///
-/// Letters of the log for actors that aren't durable go on to a ``TransientSystem``.
+/// Messages in the log that are addressed to transient actors are forwarded to a ``TransientSystem``.
 ///
 /// ## Order of calls
-/// ``use(_:version:)`` before anything else, and again when the program has defined more; ``close()`` last.
+/// Call ``use(_:version:)`` first, and again whenever the program adds definitions. Call ``close()`` last.
 ///
 /// Isolation: any thread.
 package final class ActorSystem: DataFollower {
@@ -24,29 +24,31 @@ package final class ActorSystem: DataFollower {
         var scheduler: TurnScheduler
         var figures = ActorFigures()
 
-        /// Of the program that it runs, and of the newest that the log has.
+        /// The version of the running program.
+        ///
+        /// `newestVersion` is the newest version in the log.
         var version: UInt64 = 0
         var newestVersion: UInt64 = 0
 
-        /// Nil where all actors are durable.
+        /// The system for transient actors, or nil if all actors are durable.
         var transients: TransientSystem?
 
-        /// What ``homes`` was made of; nil where that is to be made anew.
+        /// The membership from which ``homes`` was computed, or nil if it must be recomputed.
         var places: DataPlaces?
         var homes = TransientHomes.alone
         var nodeNames: [String: ReplicaID] = [:]
 
-        /// What the threads take next.
+        /// The prepared turns that the threads take next.
         var turns: [TurnScheduler.Turn] = []
 
-        /// Threads that have nothing to do.
+        /// The idle threads.
         var idle: [Int] = []
 
-        /// Whether the log was asked to show itself, and hasn't yet.
+        /// Whether a call to `changed` has been requested from the log and is still pending.
         var isShowing = false
         var isClosed = false
 
-        /// Why actors wait, and since when; nil: people know it.
+        /// The reasons why actors are blocked, each with its start time, or with nil once it has been reported.
         var obstacles: [String: Duration?] = [:]
     }
 
@@ -60,39 +62,47 @@ package final class ActorSystem: DataFollower {
     private let marks: StepMarks?
     private let state: Mutex<State>
 
-    /// One for each thread.
+    /// One wakeup for each thread.
     private let wakeups: [Wakeup]
     private let workers = Mutex<PinnedThreads?>(nil)
 
-    /// Turns that are there for the threads before they ask: more would be out of date when their time comes.
+    /// The maximum number of turns to prepare in advance.
+    ///
+    /// More would be stale by the time they ran.
     private static let preparedLimit = 64
 
-    /// Turns that a thread takes and commits together, unless they take longer than this.
+    /// The maximum number of turns that a thread takes and commits together.
+    ///
+    /// It commits earlier once `batchTime` has elapsed.
     private static let batchLimit = 16
     private static let batchTime = Duration.milliseconds(1)
 
-    /// An actor that has worked for so long gets no further letter before others had their turn.
+    /// The time after which an actor receives no further messages until other actors have had a turn.
     private static let turnTime = Duration.milliseconds(20)
 
-    /// How long an actor waits whose turn can't be written: its program has as much data as it may have, or nobody leads the log.
+    /// The retry delay for a turn that cannot be written because the program has reached its data limit or the log has
+    /// no leader.
     private static let pause = Duration.milliseconds(100)
 
-    /// Another version of a program, or the rest of its definitions, may be on its way.
+    /// The delay before reporting blocked actors, because a new version of the program or more definitions may be about
+    /// to arrive.
     private static let patience = Duration.seconds(1)
     private static let obstaclesLimit = 100
 
-    /// People hear of an actor when so many of its turns in a row were in vain.
+    /// The number of consecutive conflicts of one actor that triggers a warning.
     private static let lostLimit = 32
 
+    /// Creates the system and starts its threads.
+    ///
     /// - Parameters:
-    ///   - program: The name that its actors have.
-    ///   - log: Where their states and mailboxes are.
-    ///   - threadCount: How many run at a time.
-    ///   - limits: Of one message.
-    ///   - clock: What `now` answers.
-    ///   - entropy: For identifiers.
-    ///   - surroundings: What this process does for them.
-    /// - Throws: There are no threads for it.
+    ///   - program: The program name under which the actors are stored.
+    ///   - log: The log that holds their states and mailboxes.
+    ///   - threadCount: The number of actors that can run concurrently.
+    ///   - limits: The resource limits for one message.
+    ///   - clock: The clock that `now` reads.
+    ///   - entropy: The source of randomness for identifiers.
+    ///   - surroundings: The services that this process provides to the actors.
+    /// - Throws: An error if the threads cannot be started.
     package init(
         program: String,
         log: any DataLog,
@@ -108,7 +118,7 @@ package final class ActorSystem: DataFollower {
         self.clock = clock
         self.entropy = entropy
         self.surroundings = surroundings
-        // Actors run without them where the disk is full.
+        // If the disk is full, actors run without step marks.
         self.marks = surroundings.directory.flatMap { try? StepMarks(of: program, in: $0, threadCount: threadCount) }
         self.state = Mutex(State(scheduler: TurnScheduler(program: program)))
         self.wakeups = (0..<threadCount).map { _ in Wakeup() }
@@ -120,9 +130,11 @@ package final class ActorSystem: DataFollower {
         log.add(self)
     }
 
-    /// Runs these actors from now on; those that are running end their turn before.
+    /// Switches to these actor definitions.
     ///
-    /// - Throws: There are no threads for those that aren't durable.
+    /// Running actors finish their current turn first.
+    ///
+    /// - Throws: An error if the threads for transient actors cannot be started.
     package func use(_ actors: CompiledActors, version: UInt64 = 0) throws(EnvironmentError) {
         var transients = self.transients
         transients?.use(actors)
@@ -143,7 +155,7 @@ package final class ActorSystem: DataFollower {
         self.log.show(to: self)
     }
 
-    /// Starts the services, health checks and consumers among the actors that it uses.
+    /// Starts the services, health checks and consumers of the current actor definitions.
     package func deploy(from source: SourceFile, job: UInt64, revision: Int64) {
         let (actors, transients) = self.state.withLock { ($0.actors, $0.transients) }
         guard let actors else { return }
@@ -161,10 +173,10 @@ package final class ActorSystem: DataFollower {
         )
     }
 
-    /// Begins no turn until it runs this version of the program: letters from now on may be meant for that.
+    /// Starts no new turns until this version of the program is running, because new messages may be intended for it.
     package func expect(version: UInt64) { self.state.withLock { $0.newestVersion = max($0.newestVersion, version) } }
 
-    /// Nil where all actors are durable.
+    /// The system for transient actors, or nil if all actors are durable.
     package var transients: TransientSystem? { self.state.withLock { $0.transients } }
 
     package func close() {
@@ -172,7 +184,7 @@ package final class ActorSystem: DataFollower {
         self.log.remove(self)
         self.state.withLock { $0.isClosed = true }
         for wakeup in self.wakeups { wakeup.signal() }
-        // Waits for them.
+        // Releasing the threads waits for them to exit.
         self.workers.withLock { $0 = nil }
         self.transients?.close()
         self.marks?.remove()
@@ -213,7 +225,8 @@ package final class ActorSystem: DataFollower {
         for thread in threads { self.wakeups[thread].signal() }
     }
 
-    /// The next turns for a thread, and the actors that it runs; nil where there are none: then it may sleep.
+    /// Returns a thread's next turns and the actor definitions to run them with, or nil if there are no turns and the
+    /// thread may sleep.
     private func takeTurns(for thread: Int) -> (turns: [TurnScheduler.Turn], actors: CompiledActors)? {
         let (next, needsMore) = self.state.withLock { state in
             guard let actors = state.actors, !state.turns.isEmpty else {
@@ -235,7 +248,7 @@ package final class ActorSystem: DataFollower {
 
     // MARK: Threads
 
-    /// What a thread has for itself.
+    /// The private state of a worker thread.
     private struct Worker: ~Copyable {
         let thread: Int
         let actors: CompiledActors
@@ -262,7 +275,7 @@ package final class ActorSystem: DataFollower {
         }
     }
 
-    /// Nil at the end.
+    /// Blocks until turns are available, and returns nil once the system is closed.
     private func waitForTurns(_ thread: Int) -> (turns: [TurnScheduler.Turn], actors: CompiledActors)? {
         while !self.isClosed {
             if let next = self.takeTurns(for: thread) { return next }
@@ -299,15 +312,15 @@ package final class ActorSystem: DataFollower {
         self.marks?.mark(0, on: worker.thread)
     }
 
-    /// Gives an actor some of its letters.
+    /// Delivers a batch of messages to an actor.
     ///
-    /// - Returns: What came of it; nil where the program has no such actor any more.
+    /// - Returns: The request that commits the turn, or nil if the program no longer defines the actor.
     private func run(_ turn: TurnScheduler.Turn, by worker: inout Worker) -> DataRequest? {
         let types = worker.actors.types
         let record = turn.row.flatMap { try? ActorRecord($0.value) }
         let source = LogCopy(log: self.log, eventual: self.surroundings.eventual)
         guard var actor = ActorTurn(turn.mailbox, record, types: types, reading: source) else {
-            // Its letters wait for a version that has it.
+            // The messages wait for a version of the program that defines the actor.
             self.note(ActorTurn.obstacle(turn.mailbox, record, types: types), after: Self.patience)
             self.pause { self.release(turn, nil) }
             return nil
@@ -320,7 +333,7 @@ package final class ActorSystem: DataFollower {
         let (begin, maker) = (self.timer.now, transients?.makeMaker())
         for letter in turn.letters where actor.hasRoom {
             if maker.map({ actor.pass(letter, by: $0) }) != true { self.give(letter, to: &actor, by: &worker) }
-            // The longer a repeated turn takes, the sooner others are ahead again.
+            // The longer a retried turn takes, the more likely it is to conflict again.
             if self.timer.now - begin > (turn.isRepeated ? Self.batchTime : Self.turnTime) { break }
         }
         let read = DataTransaction.Read(turn.mailbox, version: turn.row?.version ?? 0)
@@ -346,12 +359,14 @@ package final class ActorSystem: DataFollower {
         )
     }
 
-    /// Called by the log: its followers look right afterwards.
+    /// Handles the outcome of a turn.
+    ///
+    /// The log calls this just before it notifies its followers.
     private func ended(_ turn: TurnScheduler.Turn, _ actor: ActorTurn, since begin: Duration, _ outcome: DataOutcome?) {
         switch outcome {
         case .done:
             Failpoint.turnCommitted.reach()
-            // Before anybody sees what came of the turn.
+            // Apply these writes before the result of the turn becomes visible.
             self.surroundings.eventual?.apply(actor.eventualWrites)
             for line in actor.lines { self.surroundings.tell(line) }
             for node in actor.chosenNodes where self.state.withLock({ $0.nodeNames[node] == nil }) {
@@ -373,7 +388,7 @@ package final class ActorSystem: DataFollower {
                 state.scheduler.ended(turn, outcome, beganAt: begin)
             }
         case .full:
-            // Others may make room; nothing is lost meanwhile.
+            // Space may be freed later, and nothing is lost in the meantime.
             self.noteFull()
             self.pause { self.release(turn, outcome) }
         default: self.pause { self.release(turn, nil) }
@@ -381,9 +396,9 @@ package final class ActorSystem: DataFollower {
     }
 
     private func pause(_ action: @escaping @Sendable () -> Void) {
-        // tidy:allow a timer for what seldom happens
+        // tidy:allow a timer for a rare event
         Task {
-            try? await Task.sleep(for: Self.pause)  // tidy:allow the same; nobody cancels it
+            try? await Task.sleep(for: Self.pause)  // tidy:allow the task is never cancelled
             action()
         }
     }
@@ -408,7 +423,7 @@ package final class ActorSystem: DataFollower {
         )
     }
 
-    /// Says once why actors wait, when they have waited for so long.
+    /// Logs the reason why actors are blocked, once, after it has persisted for the given time.
     private func note(_ text: String, after patience: Duration) {
         let now = self.timer.now
         let isNews = self.state.withLock { state in

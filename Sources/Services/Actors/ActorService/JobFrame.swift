@@ -6,7 +6,9 @@ struct JobFrame {
     let job: UInt64
     let frame: [UInt8]
 
-    /// No plain frame starts with this byte; the job follows in eight bytes, the highest first.
+    /// The first byte of the encoding, with which no plain frame starts.
+    ///
+    /// The job follows as eight big-endian bytes.
     private static let marker: UInt8 = 0xFD
     private static let headerBytes: Int = 9
 

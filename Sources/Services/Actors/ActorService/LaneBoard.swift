@@ -3,9 +3,9 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// What the threads of a ``TransientSystem`` share, and how they wake each other.
+/// The state that the threads of a ``TransientSystem`` share, and the wakeups with which they signal each other.
 ///
-/// Isolation: any thread; nothing is asked of the log or a lane while the lock is held.
+/// Isolation: any thread. Neither the log nor a shard is called while the lock is held.
 final class LaneBoard: Sendable {
     struct State {
         var schedule: LaneSchedule
@@ -13,25 +13,25 @@ final class LaneBoard: Sendable {
         var wills: WillExecutor
         var types: [ActorType]
 
-        /// Nil until the node knows the others.
+        /// The assignment of actors to nodes, or nil until this node knows the other nodes.
         var homes: TransientHomes?
 
-        /// The newest entry of the log that was looked at.
+        /// The newest log entry that has been processed.
         var version: UInt64?
 
         var answers = ClientAnswers()
 
-        /// Threads that sleep.
+        /// The sleeping threads.
         var sleepers: [Int] = []
 
-        /// When the thread for time looks next.
+        /// The time at which the timer thread next wakes.
         var alarm = Int64.max
         var isClosed = false
     }
 
     let state: Mutex<State>
 
-    /// One for each thread that runs lanes.
+    /// One wakeup for each thread that runs shards.
     let wakeups: [Wakeup]
     let timer = Wakeup()
 
@@ -40,7 +40,7 @@ final class LaneBoard: Sendable {
         self.state = Mutex(state)
     }
 
-    /// Changes something from outside, and wakes a thread unless one is at work, which finds it.
+    /// Modifies the state from outside the pool and wakes a thread, unless a running thread will find the change.
     func change<Result: Sendable>(_ body: (inout State) -> Result) -> Result {
         let (result, sleeper) = self.state.withLock { state in
             let result = body(&state)
@@ -50,9 +50,11 @@ final class LaneBoard: Sendable {
         return result
     }
 
-    /// For a thread that has enough to do: wakes another one, where a lane waits.
+    /// Wakes another thread if a shard is waiting.
     ///
-    /// - Returns: Whether everything is being ended.
+    /// Busy threads call this.
+    ///
+    /// - Returns: Whether the system is shutting down.
     @discardableResult
     func summon() -> Bool {
         let (sleeper, isClosed) = self.state.withLock { ($0.takeSleeper(), $0.isClosed) }
@@ -62,10 +64,12 @@ final class LaneBoard: Sendable {
 }
 
 extension LaneBoard.State {
-    /// Nil where none is needed, or none sleeps.
+    /// Removes and returns a sleeping thread, or returns nil if none is needed or none is sleeping.
     mutating func takeSleeper() -> Int? { self.schedule.hasFree ? self.sleepers.popLast() : nil }
 
-    /// Sorts a batch into the lanes; one that isn't letters for the program's actors is dropped.
+    /// Distributes a batch among the shards.
+    ///
+    /// A batch that does not consist of messages for the program's actors is dropped.
     mutating func add(_ batch: [UInt8]) {
         let lanes = TransientLetter.divide(batch, for: self.types, laneCount: self.schedule.laneCount) ?? []
         for (lane, rows) in lanes.enumerated() { self.schedule.add(rows, to: lane) }

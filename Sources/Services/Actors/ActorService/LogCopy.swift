@@ -4,7 +4,7 @@ internal import DataService
 internal import Engine
 internal import FluentSyntax
 
-/// The exact data that steps of actors read: this process's copy of them.
+/// This process's replica of the transactional store, as read by actor steps.
 struct LogCopy: ActorSource {
     let log: any DataLog
     let eventual: (any EventualStore)?
@@ -32,7 +32,9 @@ struct LogCopy: ActorSource {
         try self.look { $0.actors(ofType: type, of: program, after: last, limit: limit) }
     }
 
-    /// - Throws: There is no copy now: the message is taken again later.
+    /// Reads from the replica.
+    ///
+    /// Throws `cancelled` if no replica is available, so that the message is retried later.
     private func look<Answer: Sendable>(
         _ read: @escaping @Sendable (StoreCopy) -> Answer
     ) throws(EvaluationError.Code) -> Answer {

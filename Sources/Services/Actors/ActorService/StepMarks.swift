@@ -3,13 +3,14 @@ internal import CoreTypes
 internal import Environment
 internal import Platform
 
-/// A file in which each thread marks the letter that it works on: the next process learns under which ones this one died.
+/// A file in which each thread records the message that it is handling, so that the next process knows which were in
+/// progress at a crash.
 struct StepMarks: Sendable {
     let history: DeathHistory
     private let path: String
     private let words: MappedWords
 
-    /// Each thread has a line of the processor's cache for itself.
+    /// The spacing that gives each thread its own cache line.
     private static let wordsPerThread = 8
 
     init(of program: String, in directory: String, threadCount: Int) throws(EnvironmentError) {
@@ -22,14 +23,14 @@ struct StepMarks: Sendable {
         (self.words, self.history) = (words, history)
     }
 
-    /// Behind the history.
+    /// Returns the index of a thread's word, which comes after the history.
     private static func place(of thread: Int) -> Int { DeathHistory.lettersLimit + thread * self.wordsPerThread }
 
-    /// `letter`: 0 when the thread is done with it.
+    /// Records the number of the message that a thread is handling, or 0 when the thread has finished it.
     func mark(_ letter: UInt64, on thread: Int) { self.words[Self.place(of: thread)] = letter }
 
-    /// The actors have ended in order.
+    /// Removes the file after a clean shutdown.
     func remove() {
-        try? LocalDisk().remove(self.path)  // one that stays marks nothing
+        try? LocalDisk().remove(self.path)  // a leftover file contains no marks
     }
 }

@@ -8,27 +8,27 @@ package struct Deployment: Sendable {
     package let program: String
     package let job: UInt64
 
-    /// Grows as the program's top level defines more.
+    /// A number that increases as the program's top level adds definitions.
     package let revision: Int64
     package let actors: CompiledActors
     package let source: SourceFile
 
-    /// Nil if the program has neither transient actors nor tasks.
+    /// The system for transient actors, or nil if the program has neither transient actors nor tasks.
     package let system: TransientSystem?
     package let recorder: SpanRecorder?
     package let output: @Sendable (ActorStep.Line) -> Void
 }
 
-/// Starts the tasks of one program, and performs the external calls of its clauses and tasks.
+/// A host that starts the tasks of one program and performs the external calls of its clauses and tasks.
 package protocol TaskHosting: ServiceEnvironment {
-    /// Called when the actors have started, and again whenever the program has defined more.
+    /// Called when the actors have started, and again whenever the program adds definitions.
     func deploy(_ deployment: Deployment)
 
     /// Called before the actors stop.
     func withdraw()
 }
 
-/// Provides the ``TaskHosting`` of each job on a node.
+/// A provider of the ``TaskHosting`` for each job on a node.
 package protocol TaskHosts: AnyObject, Sendable {
     func hosting(ofJob job: UInt64, log: any DataLog) -> any TaskHosting
 }

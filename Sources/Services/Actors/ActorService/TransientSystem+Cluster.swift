@@ -5,9 +5,10 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// What comes from the log, from other nodes, and with time.
+/// The handling of events from the log, from other nodes and from timers.
 extension TransientSystem {
-    /// A longer batch is more than a question or two: its thread has other duties.
+    /// The size from which a batch is left to the pool, because it is more than a request or two and the receiving
+    /// thread has other work.
     private static var briefBytes: Int { 4 << 10 }
 
     // MARK: The log
@@ -22,7 +23,9 @@ extension TransientSystem {
         self.board.timer.signal()
     }
 
-    /// Called by the log.
+    /// Applies new restart commands from the store.
+    ///
+    /// The log calls this.
     func look(at store: DataStore) {
         let version = self.board.state.withLock { exchange(&$0.version, with: store.changes.newest) }
         guard let version else { return }
@@ -33,10 +36,10 @@ extension TransientSystem {
 
     func makeMaker() -> Will.Maker { self.board.state.withLock { $0.wills.makeMaker() } }
 
-    /// Letters that have left the log.
+    /// Adds messages that were removed from the log.
     func add(_ batch: [UInt8]) { self.board.change { $0.add(batch) } }
 
-    /// Nobody knows whether the letters of a turn have left the log.
+    /// Records that it is unknown whether the messages of a turn were removed from the log.
     func doubt(_ maker: Will.Maker) {
         self.board.state.withLock { $0.wills.doubt(maker) }
         self.board.timer.signal()
@@ -44,7 +47,9 @@ extension TransientSystem {
 
     // MARK: Other nodes
 
-    /// `typeCount`: How many types the sender knows.
+    /// Handles a frame from another node.
+    ///
+    /// `typeCount` is the number of actor types that the sender knows.
     package func receive(_ frame: ActorFrame, typeCount: Int, from node: UInt32) {
         let receive = { (state: inout LaneBoard.State) in
             let hasRoom = state.schedule.hasRoom && typeCount <= state.types.count
@@ -91,7 +96,7 @@ extension TransientSystem {
             board.state.withLock { $0.wills.look(at: store, now: now) }
         }
         guard let transactions, !transactions.isEmpty else { return }
-        // The next look finds those that weren't done.
+        // Transactions that fail are found again by the next scan.
         self.log.commit(transactions.map { DataRequest($0) { _ in } })
     }
 }

@@ -9,10 +9,12 @@ package import Platform
 internal import Synchronization
 internal import Telemetry
 
-/// Runs the actors of a program that aren't durable, in one process: threads take its lanes for a round each.
+/// A thread pool that runs a program's transient actors in one process.
+///
+/// Each thread takes one shard at a time and runs it for one round.
 ///
 /// ## Order of calls
-/// ``close()`` last.
+/// Call ``close()`` last.
 ///
 /// Isolation: any thread.
 package final class TransientSystem: Sendable {
@@ -20,7 +22,7 @@ package final class TransientSystem: Sendable {
         let actors: Mutex<TransientActors>
 
         init(_ actors: CompiledActors, _ setting: ActorLane.Setting, seed: UInt64, source: LogCopy, board: LaneBoard) {
-            // Other lanes don't wait for a long clause.
+            // Other shards must not wait for a long-running clause.
             self.actors = Mutex(TransientActors(actors, setting, seed: seed) { board.summon() })
             self.actors.withLock { $0.read(from: source) }
         }
@@ -36,12 +38,15 @@ package final class TransientSystem: Sendable {
     private let timer = SystemMonotonicClock()
     private let threads = Mutex<PinnedThreads?>(nil)
 
-    /// Rings when this process's own client has an answer, or room for more messages.
+    /// The wakeup that is signalled when the in-process client has a reply or can send more messages.
     private let client = Mutex<Wakeup?>(nil)
 
-    /// Rounds that a thread with other duties runs: enough for a question and what it causes next.
+    /// The number of rounds that a thread outside the pool runs, which is enough for a request and its immediate
+    /// consequences.
     private static let briefRounds = 4
 
+    /// Creates the system and starts its threads.
+    ///
     /// `warn` is called if the store is full or refuses what the actors send.
     init(
         _ actors: CompiledActors,
@@ -82,7 +87,7 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// The program has defined more.
+    /// Switches to these actor definitions after the program has added some.
     func use(_ actors: CompiledActors) {
         self.board.change { state in
             state.types = actors.types
@@ -90,11 +95,11 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// The actors are gone.
+    /// Stops the threads and discards the actors.
     func close() {
         self.board.state.withLock { $0.isClosed = true }
         for wakeup in self.board.wakeups + [self.board.timer] { wakeup.signal() }
-        // Waits for them.
+        // Releasing the threads waits for them to exit.
         self.threads.withLock { $0 = nil }
         for (number, lane) in self.lanes.enumerated() {
             for effect in lane.actors.withLock({ $0.interruptTasks() }) { self.perform(effect, of: number) }
@@ -105,25 +110,27 @@ package final class TransientSystem: Sendable {
         self.writer.close()
     }
 
-    /// Milliseconds of a clock that never goes back.
+    /// The monotonic time in milliseconds.
     var now: Int64 {
         let (seconds, attoseconds) = self.timer.now.components
         return seconds * 1_000 + attoseconds / 1_000_000_000_000_000
     }
 
-    /// Whether letters may leave the log.
+    /// Whether there is capacity for more messages from the log.
     var hasRoom: Bool { self.board.state.withLock { $0.schedule.hasRoom } }
 
-    /// Whether this process's own client has to wait.
+    /// Whether the in-process client must wait before it sends more.
     package var isCrowded: Bool { self.board.state.withLock { $0.schedule.isCrowded } }
 
-    /// Nil while something is to be done, now or later; the same twice where nothing was done in between.
+    /// A marker of idleness, or nil while work is pending or scheduled.
+    ///
+    /// Two equal values mean that no work was done in between.
     package var rest: UInt64? {
         let mark = self.board.state.withLock { $0.schedule.isIdle ? $0.schedule.roundCount : nil }
         return self.writer.pendingBytes == 0 ? mark : nil
     }
 
-    /// Waits for each lane's round to end.
+    /// Collects information about the actors, waiting for each shard's current round to end.
     package func survey(_ question: TransientSurvey.Question) -> TransientSurvey {
         var survey = TransientSurvey()
         for (number, lane) in self.lanes.enumerated() {
@@ -139,14 +146,16 @@ package final class TransientSystem: Sendable {
 
     // MARK: The client in this process
 
-    /// Rings from now on when an answer has come.
+    /// Sets the wakeup to signal when a reply arrives.
     package func ring(_ wakeup: Wakeup) { self.client.withLock { $0 = wakeup } }
 
-    /// Hands a letter to an actor of this process; the answer to `question` is kept for ``takeAnswer(to:)``.
+    /// Sends a message to an actor in this process.
+    ///
+    /// The reply to `question` is kept for ``takeAnswer(to:)``.
     package func send(_ letter: Letter, to actor: TransientID, asking question: ActorQuestion?) {
         let (row, lane) = (Signal.letter(letter).letter(to: actor).row, actor.lane(of: self.lanes.count))
         guard let question else { return self.board.change { $0.schedule.add(row, to: lane) } }
-        // Whoever asks mostly waits next, and has time to run the clause.
+        // A caller that sends a request usually waits next, so its thread has time to run the clause.
         self.runBriefly { state in
             state.answers.expect(question)
             state.schedule.add(row, to: lane)
@@ -155,9 +164,9 @@ package final class TransientSystem: Sendable {
 
     package var laneCount: Int { self.lanes.count }
 
-    /// The same for the row of a plain letter.
+    /// Sends the encoded row of a plain message to a shard.
     ///
-    /// - Returns: False, and nothing is sent, while the client has to wait.
+    /// - Returns: False, without sending anything, if the client must wait.
     package func offer(_ row: Bytes, to lane: Int) -> Bool { self.board.change { $0.schedule.offer(row, to: lane) } }
 
     package func offer(_ row: Bytes, to lane: Int, asking question: ActorQuestion) -> Bool {
@@ -169,20 +178,22 @@ package final class TransientSystem: Sendable {
         return isTaken
     }
 
-    /// Nil where it hasn't come, or comes through the log.
+    /// Removes and returns the reply to a request, or returns nil if it has not arrived or arrives through the log.
     package func takeAnswer(to question: ActorQuestion) -> ActorAnswer? {
         self.board.state.withLock { $0.answers.take(question) }
     }
 
-    /// The answer has come through the log.
+    /// Stops waiting for a reply that has arrived through the log.
     package func forget(_ question: ActorQuestion) { self.board.state.withLock { $0.answers.forget(question) } }
 
     // MARK: Tasks
 
-    /// A task with more bytes to decode starts on a thread of the lanes.
+    /// The size above which a task is decoded and started on a pool thread.
     private static let briefTaskBytes = 16 << 10
 
-    /// Starts tasks, on the caller's thread if a lane is free; their origins receive the results.
+    /// Starts tasks, on the caller's thread if a shard is free.
+    ///
+    /// Their origins receive the results.
     package func start(_ tasks: [TaskRequest]) {
         var isClosed = false
         let add = { (state: inout LaneBoard.State) in
@@ -196,7 +207,7 @@ package final class TransientSystem: Sendable {
 
     package func start(_ task: TaskRequest) { self.start([task]) }
 
-    /// Wakes a thread even if another one is at work, because that one may be in a long clause.
+    /// Adds work and wakes a thread even if another one is running, because that one may be in a long clause.
     private func summoning(_ add: (inout LaneBoard.State) -> Void) {
         self.board.state.withLock { add(&$0) }
         self.board.summon()
@@ -221,7 +232,8 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// Lets the caller's thread run what `add` has brought, as far as that is quick: waking another thread takes longer.
+    /// Runs the work that `add` adds on the caller's thread for as long as it is quick, because waking another thread
+    /// takes longer.
     func runBriefly(_ add: (inout LaneBoard.State) -> Void) {
         var round = self.board.state.withLock { state in
             add(&state)
@@ -234,7 +246,7 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// A round with what it goes by.
+    /// A round that a thread has taken, with the conditions under which it runs.
     private struct Taken: Sendable {
         let round: LaneSchedule.Round
         let version: UInt64
@@ -253,7 +265,7 @@ package final class TransientSystem: Sendable {
         )
     }
 
-    /// - Returns: The next round of this thread.
+    /// Runs a round and returns this thread's next round, if any.
     private func run(_ taken: Taken, mayGoOn: Bool) -> Taken? {
         var world = ClauseWorld()
         (world.isOverloaded, world.isBrief) = (taken.isOverloaded, taken.isBrief)
@@ -276,18 +288,18 @@ package final class TransientSystem: Sendable {
             let next = mayGoOn ? self.take(isBrief: taken.isBrief, &state) : nil
             let isSooner = status.deadline.map { $0 < state.alarm } ?? false
             if isSooner { state.alarm = .min }
-            // One thread does for all lanes as long as their rounds are short.
+            // One thread is enough for all shards as long as their rounds are short.
             let needsHelp = status.hasWork || (taken.isBrief && next == nil)
             return (next, needsHelp ? state.takeSleeper() : nil, isSooner)
         }
         if let sleeper { self.board.wakeups[sleeper].signal() }
         if isSooner { self.board.timer.signal() }
-        // A brief round for a client is run by that client, or by a node, which has none.
+        // No signal is needed after a brief round, which is run by the client itself or by a node without a client.
         if hasAnswers, !taken.isBrief { self.client.withLock { $0 }?.signal() }
         return next
     }
 
-    /// What needs no lock.
+    /// Performs the effects that need no lock.
     private func perform(_ effect: TransientActors.Effect, of lane: Int) {
         switch effect {
         case .line(let line): self.surroundings.tell(line)
@@ -318,14 +330,14 @@ package final class TransientSystem: Sendable {
         }
     }
 
-    /// - Returns: Whether one of the effects is an answer for the own client.
+    /// Dispatches effects under the lock and returns whether any of them is a reply to the in-process client.
     private func handOn(_ effects: [TransientActors.Effect], _ state: inout LaneBoard.State) -> Bool {
         effects.reduce(false) { self.handOn($1, &state) || $0 }
     }
 
-    /// What keeps its order under the lock.
+    /// Dispatches an effect whose order the lock must preserve.
     ///
-    /// - Returns: Whether it is an answer for the own client.
+    /// - Returns: Whether the effect is a reply to the in-process client.
     private func handOn(_ effect: TransientActors.Effect, _ state: inout LaneBoard.State) -> Bool {
         switch effect {
         case .lane(let lane, let batch): state.schedule.add(batch, to: lane)

@@ -2,21 +2,21 @@ internal import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// What happened in a simulation, for people: who got which message, and what came of it.
+/// A human-readable trace of a simulation, which shows who received each message and what the result was.
 package struct ActorStory: Sendable {
     package struct Event: Hashable, Sendable {
         package let text: String
 
-        /// What else happened at the same moment.
+        /// The other things that happened in the same step.
         package let details: [String]
     }
 
-    /// An actor has used up a message.
+    /// A turn in which an actor consumed a message.
     struct Turn {
         let mailbox: DataKey
         let letter: QueueItem
 
-        /// The actor's before; nil where it wasn't there, and begins with nothing that is known.
+        /// The actor's state before the turn, or nil if the actor did not exist and its initial state is unknown.
         let state: [UInt8]?
         let host: Int
         let lines: [ActorStep.Line]
@@ -25,7 +25,7 @@ package struct ActorStory: Sendable {
     package private(set) var events: [Event] = []
     private let hostCount: Int
 
-    /// Who has made an entry of the log, and so has sent what it put into mailboxes.
+    /// The author of each log entry, who is also the sender of the messages that the entry added to mailboxes.
     private var authors: [UInt64: String] = [:]
 
     init(hostCount: Int) {
@@ -36,7 +36,7 @@ package struct ActorStory: Sendable {
         self.events.append(Event(text: text, details: details))
     }
 
-    /// The program's top level has changed something, with the entry `version`.
+    /// Records a transaction of the program's top level, committed as log entry `version`.
     mutating func add(_ transaction: DataTransaction, as version: UInt64, before: DataStore) {
         self.authors[version] = StoryText.program
         let deeds = transaction.operations.compactMap { self.text($0, of: nil, before) }
@@ -48,7 +48,7 @@ package struct ActorStory: Sendable {
         let name = ActorAddress(turn.mailbox).map { StoryText.name($0) } ?? turn.mailbox.space
         self.authors[version] = name
         let place = self.hostCount > 1 ? " on host \(turn.host + 1)" : ""
-        // The first is that the message is gone.
+        // The first operation only removes the message.
         var details = transaction.operations.dropFirst().compactMap { self.text($0, of: turn, before) }
         for line in turn.lines where line.kind != .error || !details.contains(where: { $0.hasPrefix(Self.refusal) }) {
             details.append(Self.text(of: line))
@@ -57,7 +57,7 @@ package struct ActorStory: Sendable {
         self.add("\(name) \(text)\(place)", details)
     }
 
-    /// What an actor that isn't durable has done to the log, with the entry `version`.
+    /// Describes the writes of a transient actor, committed as log entry `version`.
     mutating func deeds(
         in transaction: DataTransaction,
         of author: String?,
@@ -68,7 +68,9 @@ package struct ActorStory: Sendable {
         return transaction.operations.compactMap { self.text($0, of: nil, before) }
     }
 
-    /// What a transaction has read of maps, which it finds in `store` if it counts.
+    /// Describes the map entries that a transaction read.
+    ///
+    /// If it commits, `store` holds the values that it saw.
     func reads(in transaction: DataTransaction, of store: DataStore) -> [String] {
         transaction.reads.filter { StoryText.form(of: $0.key) == "map" }.map { read in
             "reads \(StoryText.name(read.key)): \(store[read.key].map { StoryText.text($0.value) } ?? "nothing")"
@@ -79,10 +81,10 @@ package struct ActorStory: Sendable {
         "\(line.kind == .printed ? "prints" : "logs"): \(StoryText.shortened(String(decoding: line.text, as: UTF8.self)))"
     }
 
-    /// Nil for what was delayed, and comes by the clock.
+    /// Returns the sender of a message, or nil for a delayed message, which the clock delivers.
     func author(of letter: QueueItem) -> String? { self.authors[letter.version] }
 
-    /// Nil for what actors don't see.
+    /// Describes the receipt of a signal, or returns nil for signals that actors do not see.
     func text(taking signal: Signal?, from author: String?, by types: [ActorType]) -> String? {
         switch signal {
         case .letter(let letter, _): self.text(taking: letter, from: author)
@@ -115,9 +117,9 @@ package struct ActorStory: Sendable {
 
     private static let refusal = "doesn't take it: "
 
-    /// Nil for what nobody needs to know.
+    /// Describes an operation, or returns nil if it is of no interest to the user.
     ///
-    /// `turn`: That of the actor that does it; nil: the program does.
+    /// `turn` is the turn of the actor that performs the operation, or nil if the program performs it.
     private func text(_ operation: DataTransaction.Operation, of turn: Turn?, _ before: DataStore) -> String? {
         switch operation {
         case .set(let key, let value, _), .replace(let key, let value): self.text(setting: key, value, of: turn, before)

@@ -3,13 +3,13 @@ internal import DataCore
 internal import Engine
 internal import FluentSyntax
 
-/// Checks the invariants of a program against data of one moment.
+/// A checker that evaluates a program's invariants against a snapshot of the store.
 final class InvariantLooker {
     private let actors: CompiledActors
     private let program: String
     private var machine: ActorMachine
 
-    /// Makes the states that actors begin with, while the other one runs.
+    /// A second machine, which computes the initial states of actors while `machine` is running.
     private var beginner: ActorMachine
     private var firstStates: [ActorAddress: [UInt8]] = [:]
 
@@ -20,7 +20,9 @@ final class InvariantLooker {
         self.beginner = ActorMachine(actors, limits: limits)
     }
 
-    /// The first that doesn't hold; `transients` are the states of actors that aren't durable.
+    /// Returns the first invariant that is violated.
+    ///
+    /// `transients` holds the states of the transient actors.
     func brokenInvariant(
         in store: DataStore,
         _ transients: [ActorAddress: [UInt8]],
@@ -45,7 +47,7 @@ final class InvariantLooker {
         return nil
     }
 
-    /// What the next message would find; nil where an actor would have to be spawned first.
+    /// Returns the state that the actor's next message would see, or nil if the actor would have to be spawned first.
     func state(
         of address: ActorAddress,
         in store: DataStore,

@@ -2,20 +2,20 @@ package import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// The moves of actors that aren't durable.
+/// The simulation moves for transient actors.
 extension SimulatedActors {
     package func survey(_ question: TransientSurvey.Question) -> TransientSurvey {
         let coming = self.transients?.letters.map(\.letter.row) ?? []
         return self.transients?.actors.survey(question, coming: coming) ?? TransientSurvey()
     }
 
-    /// Letters have left the log.
+    /// Adds messages that were removed from the log.
     mutating func pass(_ batch: [UInt8], from author: String?) {
         self.transients?.actors.add(batch)
         _ = self.transients?.collect(called: author)
     }
 
-    /// Gives an actor a letter, or what came of its commit; it goes on until its clause has ended, or waits.
+    /// Delivers a message or a commit outcome to an actor, which then runs until its clause ends or waits.
     mutating func deliver(_ choice: Int) {
         guard let transients = self.transients, transients.choiceCount > 0 else { return }
         let place = choice % transients.choiceCount
@@ -35,7 +35,7 @@ extension SimulatedActors {
         let reads = self.story?.reads(in: commit.transaction, of: self.log.store) ?? []
         var (outcome, details) = self.commit(commit.transaction, of: name)
         if case .done = outcome { details = reads + details } else { details = ["finds that others were faster"] }
-        // Invariants hold between the transactions of a clause.
+        // Invariants must also hold between the transactions of a clause.
         self.changed()
         if self.failure == nil {
             details += self.round(of: commit.actor) { $0.take(.committed(ticket: commit.ticket, outcome, reason: "")) }
@@ -44,7 +44,7 @@ extension SimulatedActors {
         self.changed()
     }
 
-    /// - Returns: What an actor does when something has happened to it, for people.
+    /// Applies an event to an actor and returns a human-readable description of what the actor does.
     private mutating func round(of actor: TransientID?, _ event: (inout TransientActors) -> Void) -> [String] {
         guard let transients = self.transients else { return [] }
         let address = actor.map { transients.address(of: $0) }
@@ -58,7 +58,7 @@ extension SimulatedActors {
         return details
     }
 
-    /// All of them are gone with their letters, and those hear of it who ask or watch from outside.
+    /// Discards all transient actors and their messages, and notifies external callers and watchers.
     mutating func loseMemory() {
         guard let lost = self.transients else { return }
         self.transients = lost.makeSuccessor()
@@ -70,13 +70,14 @@ extension SimulatedActors {
         self.changed()
     }
 
-    /// Milliseconds until their next timer; or until somebody has waited too long, where nothing else can happen before.
+    /// The milliseconds until the next timer of a transient actor, or until the next timeout if nothing else can happen
+    /// first.
     var transientPause: Int64? {
         let times = [self.transients?.actors.nextTimer, self.isQuiet ? self.transients?.actors.nextLook : nil]
         return times.compactMap(\.self).min().map { max(0, $0 - self.log.store.time) }
     }
 
-    /// Whether no letter can be taken.
+    /// Whether there is no message to deliver.
     private var isQuiet: Bool {
         (self.transients?.choiceCount ?? 0) == 0
             && self.log.store.filledQueues(in: ActorAddress.space(of: self.program)).isEmpty
@@ -103,9 +104,9 @@ extension SimulatedActors {
         self.transients?.actors.begin(at: moment)
     }
 
-    /// Performs all that has come of a letter.
+    /// Performs all effects of a message.
     ///
-    /// - Returns: That, for people.
+    /// - Returns: A human-readable description of the effects.
     private mutating func endRound(of sender: TransientID?, called author: String?) -> [String] {
         var details: [String] = []
         while !self.isOver {
@@ -157,7 +158,7 @@ extension SimulatedActors {
         return (outcome, self.story?.deeds(in: transaction, of: author, as: version, before: before) ?? [])
     }
 
-    /// Has supervisors restart whom an entry of the log names.
+    /// Applies the supervisors' restart commands that were logged after `version`.
     mutating func followRestarts(after version: UInt64) {
         for order in RestartOrder.all(of: self.program, after: version, in: self.log.store) {
             self.transients?.actors.take(.restart(order))

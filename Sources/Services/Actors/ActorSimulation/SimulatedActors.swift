@@ -4,33 +4,36 @@ package import DataCore
 package import Engine
 internal import FluentSyntax
 
-/// The actors of a program on several hosts, which a schedule moves: the cores of real hosts, one step after the other.
+/// A step-by-step simulation of a program's actors on several hosts, driven by a schedule and using the cores of real
+/// hosts.
 ///
-/// Hosts are behind the log, stop and begin again, take over from each other, and miss what came of their work. After each change
-/// the program's invariants are checked.
+/// Hosts lag behind the log, stop and restart, take over from each other, and lose the acknowledgements of their
+/// commits. The program's invariants are checked after each change.
 ///
 /// ## Order of calls
-/// ``use(_:of:limits:)`` before actors get messages. The top level of the program calls ``advance(isProgramWaiting:)`` until that
-/// says that it may go on, before each thing that it does; ``finish()`` when it has come to its end.
+/// Call ``use(_:of:limits:)`` before actors receive messages. Before each of its actions, the program's top level calls
+/// ``advance(isProgramWaiting:)`` until the result allows it to continue. It calls ``finish()`` when it ends.
 package struct SimulatedActors: ~Copyable {
-    /// What can't be.
+    /// A defect that a simulation found.
     package enum Failure: Hashable, Sendable {
-        /// An invariant doesn't hold; with the reason where it fails.
+        /// An invariant is violated.
+        ///
+        /// `reason` is set if evaluating it raised an error.
         case broken(invariant: String, reason: String?)
-        /// The program waits for what never comes.
+        /// The program waits for something that never happens.
         case stuck
         /// The top level of the program fails.
         case program(String)
-        /// An actor works on a message for ever, as far as anybody can tell.
+        /// An actor appears to handle one message forever.
         case endless(actor: String, steps: Int64)
     }
 
     package enum Progress: Hashable, Sendable {
-        /// Something happened; the program's turn hasn't come.
+        /// Something happened, but it is not yet the program's turn.
         case moved
-        /// The program may do its next thing.
+        /// The program may perform its next action.
         case program
-        /// Nobody has anything to do, now or later.
+        /// No work is pending or scheduled.
         case idle
     }
 
@@ -39,26 +42,29 @@ package struct SimulatedActors: ~Copyable {
         var turns: [TurnScheduler.Turn] = []
         var isUp = true
 
-        /// Whether something has happened that real hosts look again for, though the log may have nothing new: one of them came or
-        /// went, a turn has ended, or the program has other actors.
+        /// Whether a real host would scan the log again even without new entries.
+        ///
+        /// That happens when a host starts or stops, a turn ends, or the actor definitions change.
         var mustLook = true
     }
 
-    /// All that there are: which of them a host begins first follows from nothing.
+    /// A limit high enough to prepare all turns, because a real host may start them in any order.
     private static let turnsLimit = 4_096
 
-    /// A run ends here: programs may go on for ever.
+    /// The number of changes after which a run is stopped, because programs may run forever.
     package static let changesLimit = 2_000
     private static let drawsLimit = 50_000
 
-    /// The longest pauses: with a timer of an actor, and without.
+    /// The longest time jump when an actor has a timer.
+    ///
+    /// `halfDay` applies otherwise.
     private static let century: Int64 = 100 * 366 * 86_400_000
     private static let halfDay: Int64 = 43_200_000
 
-    /// What `(now)` is when a run begins.
+    /// The value of `(now)` at the start of a run.
     private static let firstMoment: Int64 = 1_700_000_000_000
 
-    /// The name that its actors have; empty before there are any.
+    /// The program name under which the actors are stored, or an empty string before any are defined.
     private(set) var program = ""
     private let schedule: SimulatedSchedule
     private var mischief: Mischief
@@ -68,25 +74,25 @@ package struct SimulatedActors: ~Copyable {
     private var machine: ActorMachine?
     private var looker: InvariantLooker?
 
-    /// Nil where all actors are durable.
+    /// The transient actors, or nil if all actors are durable.
     var transients: SimulatedTransients?
 
-    /// The newest entry of the log that they have seen.
+    /// The newest log entry that the transient actors have seen.
     private var seen: UInt64 = 0
     private var changeCount = 0
     private var drawCount = 0
 
-    /// How long the program waits before it goes on without news; nil: until they come.
+    /// The timeout of the program's current wait, or nil if it waits indefinitely.
     private var patience: Int64?
 
-    /// What was done, and can be done again.
+    /// The moves so far, which can be replayed.
     package private(set) var moves: [SimulatedMove] = []
     package private(set) var failure: Failure?
 
-    /// Why the first message failed that did; programs may mean that.
+    /// The reason for the first message failure, which the program may have intended.
     package private(set) var refusal: String?
 
-    /// What happened, where somebody wants to read it.
+    /// The trace of the run, if one was requested.
     package internal(set) var story: ActorStory?
 
     package init(_ schedule: SimulatedSchedule, tellsStory: Bool) {
@@ -97,7 +103,7 @@ package struct SimulatedActors: ~Copyable {
         self.story = tellsStory ? ActorStory(hostCount: schedule.hostCount) : nil
     }
 
-    /// Runs these actors from now on.
+    /// Switches to these actor definitions.
     package mutating func use(_ actors: CompiledActors, of program: String, limits: MachineLimits) {
         if self.actors == nil {
             self.program = program
@@ -116,28 +122,28 @@ package struct SimulatedActors: ~Copyable {
 
     // MARK: The program
 
-    /// Milliseconds since 1970.
+    /// The simulated time in milliseconds since 1970.
     package var now: Int64 { Self.firstMoment + self.log.store.time }
 
-    /// The data as the program sees them.
+    /// The store as the program sees it.
     package var store: DataStore { self.log.store }
 
-    /// Whether nothing of the run is wanted any more: something went wrong, or it has been long enough.
+    /// Whether the run should stop because it has failed or reached its length limit.
     package var isOver: Bool {
         self.failure != nil || self.changeCount >= Self.changesLimit || self.drawCount >= Self.drawsLimit
     }
 
-    /// Whether the run was ended, as it might go on for ever.
+    /// Whether the run was stopped at its length limit.
     package var isCut: Bool { self.failure == nil && self.isOver }
 
-    /// Lets others act until it is the program's turn.
+    /// Advances the simulation until it is the program's turn.
     package mutating func letOthersAct() {
         while self.advance(isProgramWaiting: false) == .moved {}
     }
 
-    /// Does what the program asks for.
+    /// Commits a transaction of the program.
     package mutating func commit(_ transaction: DataTransaction) -> DataOutcome {
-        // A copy costs more than the transaction.
+        // Copying the store costs more than the transaction, so copy it only for a trace.
         let before = self.story.map { _ in self.log.store }
         let outcome = self.log.commit(.transact(transaction))
         if case .done(let version, _) = outcome, self.failure == nil {
@@ -147,27 +153,27 @@ package struct SimulatedActors: ~Copyable {
         return outcome
     }
 
-    /// The program has said something to people.
+    /// Adds the program's output to the trace.
     package mutating func note(_ text: String) { if self.failure == nil { self.story?.add("the program \(text)") } }
 
-    /// What has gone wrong besides.
+    /// Records a failure unless there already is one.
     package mutating func fail(_ failure: Failure) { self.failure = self.failure ?? failure }
 
-    /// Lets all actors come to their end.
+    /// Runs the actors until none has work left.
     package mutating func finish() {
         while self.advance(isProgramWaiting: true) == .moved {}
     }
 
     // MARK: Moves
 
-    /// Lets something happen while the program waits, which gives up after so many milliseconds.
+    /// Performs one move while the program waits with a timeout of `milliseconds`.
     package mutating func advance(waitingAtMost milliseconds: Int64) {
         self.patience = milliseconds
         _ = self.advance(isProgramWaiting: true)
         self.patience = nil
     }
 
-    /// Lets something happen.
+    /// Performs one move.
     package mutating func advance(isProgramWaiting: Bool) -> Progress {
         guard !self.isOver else { return .idle }
         self.drawCount += 1
@@ -185,7 +191,7 @@ package struct SimulatedActors: ~Copyable {
             self.moves.append(planned[place])
             return planned[place]
         }
-        // The end is found only where everybody does what is next.
+        // Only the fault-free move can show that there is nothing left to do.
         guard let calm = self.calmMove(isProgramWaiting) else { return nil }
         let isForced = isProgramWaiting ? calm == .pass : calm == .program && !self.log.store.hasDeadlines
         let turnCounts = self.hosts.map { $0.isUp ? $0.turns.count : nil }
@@ -195,7 +201,7 @@ package struct SimulatedActors: ~Copyable {
         return move
     }
 
-    /// What is next where nothing disturbs: messages in the order in which they were sent, then the program, then time.
+    /// Returns the next move without faults, which takes messages in send order first, then the program, then time.
     private func calmMove(_ isProgramWaiting: Bool) -> SimulatedMove? {
         if self.actors != nil {
             if let host = self.hosts.firstIndex(where: { !$0.isUp }) { return .start(host: host) }
@@ -204,7 +210,7 @@ package struct SimulatedActors: ~Copyable {
                     || self.hosts[host].turns.isEmpty && self.hosts[host].scheduler.hasWaiting
             }
             if let late { return .hear(host: late, count: .max) }
-            // They may write to each other for ever.
+            // Alternate with durable actors, because transient actors may exchange messages forever.
             let hasLetters = (self.transients?.choiceCount ?? 0) > 0
             if hasLetters, self.changeCount.isMultiple(of: 2) { return .deliver(choice: 0) }
             let turns = self.hosts.enumerated().flatMap { host, state in
@@ -247,7 +253,9 @@ package struct SimulatedActors: ~Copyable {
         }
     }
 
-    /// Milliseconds until something is due that matters: answers that nobody takes end after a day.
+    /// The milliseconds until the next relevant deadline.
+    ///
+    /// The expiry of uncollected replies after a day is not relevant.
     private var pause: Int64? { [self.logPause, self.transientPause].compactMap(\.self).min() }
 
     private var logPause: Int64? {
@@ -270,13 +278,13 @@ package struct SimulatedActors: ~Copyable {
         self.hosts[host].turns.sort { $0.letters[0].number < $1.letters[0].number }
     }
 
-    /// Gives an actor its next message.
+    /// Delivers an actor's next message.
     private mutating func work(_ host: Int, _ choice: Int, _ isUnheard: Bool) {
         guard let actors = self.actors, !self.hosts[host].turns.isEmpty else { return }
         let turn = self.hosts[host].turns.remove(at: choice % self.hosts[host].turns.count)
         let record = turn.row.flatMap { try? ActorRecord($0.value) }
         let letter = turn.letters[0]
-        // Letters of a type that the program doesn't have stay where they are.
+        // Messages for a type that the program does not define stay in their mailbox.
         let copy = StoreCopy(self.log.store(of: host))
         guard var actor = ActorTurn(turn.mailbox, record, types: actors.types, reading: copy) else {
             return self.hosts[host].scheduler.ended(turn, nil)
@@ -293,7 +301,7 @@ package struct SimulatedActors: ~Copyable {
         self.hosts[host].mustLook = true
         guard case .done(let version, _) = outcome else { return }
         guard actor.passed.isEmpty else {
-            // It is told when the actor gets it. All that the log passes on keeps its order.
+            // The trace shows the message when the actor receives it. Messages forwarded from the log keep their order.
             return self.pass(actor.passed, from: self.story?.author(of: letter))
         }
         if actor.refusalCount > 0 { self.noteRefusal(among: actor.lines) }
@@ -307,7 +315,7 @@ package struct SimulatedActors: ~Copyable {
                 host: host,
                 lines: endless == nil ? actor.lines : []
             )
-            // What real hosts do with it isn't what matters.
+            // The trace omits how a real host would handle the endless step.
             let deeds = endless == nil ? transaction : DataTransaction(operations: [])
             self.story?.add(told, deeds, as: version, before: before)
         }
@@ -324,13 +332,15 @@ package struct SimulatedActors: ~Copyable {
         ActorAddress(mailbox).flatMap { try? self.looker?.state(of: $0, in: store, at: moment) }
     }
 
-    /// What the next message of an actor would find.
+    /// Returns the state that the actor's next message would see.
     func state(of address: ActorAddress) -> [UInt8]? {
         self.transients?.state(of: address)
             ?? (try? self.looker?.state(of: address, in: self.log.store, at: self.moment(0)))
     }
 
-    /// The world of a step: the same whenever the message is taken again.
+    /// Returns the time and random seed of a step.
+    ///
+    /// The seed is the same each time that the message is retried.
     private func moment(_ number: UInt64) -> ActorMoment {
         var random = SplitMix64(seed: self.schedule.seed ^ number)
         let seed = UInt128(random.next()) << 64 | UInt128(random.next())

@@ -1,8 +1,8 @@
 package import DataCore
 
-/// A log of exact data with several readers, each of which may be behind.
+/// A simulated log of the transactional store with several readers, each of which may lag behind.
 package struct SimulatedLog: Sendable {
-    /// What was decided, and all readers come to.
+    /// The committed state, which all readers eventually reach.
     package private(set) var store = DataStore()
     private var entries: [DataCommand] = []
     private var readers: [(store: DataStore, entryCount: Int)]
@@ -21,13 +21,13 @@ package struct SimulatedLog: Sendable {
         return self.store.perform(command, at: UInt64(self.entries.count))
     }
 
-    /// The data as a reader has them.
+    /// Returns the store as a reader sees it.
     package func store(of reader: Int) -> DataStore { self.readers[reader].store }
 
-    /// How many entries a reader hasn't seen.
+    /// Returns the number of entries that a reader has not seen.
     package func delay(of reader: Int) -> Int { self.entries.count - self.readers[reader].entryCount }
 
-    /// Lets a reader see some more entries.
+    /// Applies up to `count` more entries to a reader's store.
     package mutating func advance(_ reader: Int, by count: Int) {
         let start = self.readers[reader].entryCount
         for place in start..<(start + min(count, self.delay(of: reader))) {
@@ -38,7 +38,7 @@ package struct SimulatedLog: Sendable {
 
     // MARK: Time
 
-    /// Milliseconds until something is due; nil where nothing is within the limit.
+    /// Returns the milliseconds until the next deadline, or nil if there is none within `limit`.
     package func pause(atMost limit: Int64) -> Int64? {
         guard self.store.hasDeadlines, self.store.needsTick(after: limit) else { return nil }
         var (low, high): (Int64, Int64) = (0, limit)
@@ -49,7 +49,7 @@ package struct SimulatedLog: Sendable {
         return low
     }
 
-    /// Lets time pass.
+    /// Advances the store clock.
     package mutating func pass(milliseconds: Int64) {
         let seen = self.store.changes.newest
         _ = self.commit(.tick(previous: self.store.lastTick, milliseconds: milliseconds, seen: seen))

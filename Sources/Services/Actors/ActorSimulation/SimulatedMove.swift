@@ -1,35 +1,42 @@
 internal import CoreTypes
 internal import Linearizability
 
-/// What hosts of actors do, and what happens to them: a schedule is a list of these.
+/// An action of an actor host or a fault that affects it.
 ///
-/// A move that isn't possible when its turn comes is passed over, so that each part of a schedule is one as well.
+/// A schedule is a list of moves.
+///
+/// A move that is not possible when it is reached is skipped, so every subsequence of a schedule is also a valid
+/// schedule.
 package enum SimulatedMove: Hashable, Sendable {
-    /// The top level of the program goes on, where it doesn't wait.
+    /// The program's top level continues, unless it is waiting.
     case program
-    /// A host hears of so many more changes, and of who is up.
+    /// A host receives up to `count` more log entries and learns which hosts are up.
     case hear(host: Int, count: Int)
-    /// A host gives a message to one of the actors whose turn it is; `isUnheard`: It never learns what came of it.
+    /// A host delivers a message to one of its ready actors.
+    ///
+    /// If `isUnheard` is true, the host never learns the outcome.
     case work(host: Int, choice: Int, isUnheard: Bool)
-    /// An actor that isn't durable gets one of the letters that may come next, or what came of its commit.
+    /// A transient actor receives one of its deliverable messages or the outcome of its commit.
     case deliver(choice: Int)
-    /// The node of all such actors is lost, and begins again.
+    /// The node that hosts all transient actors is lost and restarts.
     case loseMemory
     case stop(host: Int)
     case start(host: Int)
-    /// Time passes until something is due.
+    /// Time advances to the next deadline.
     case pass
 }
 
-/// Everything that a run depends on.
+/// All the inputs that determine a simulation run.
 package struct SimulatedSchedule: Hashable, Sendable {
     package let seed: UInt64
     package var hostCount: Int
 
-    /// Then everybody does what is next, one after the other; nil: all moves are drawn from the seed.
+    /// The moves to replay before the run continues without faults, or nil to draw all moves from the seed.
     package var moves: [SimulatedMove]?
 
-    /// Whether ``SimulatedMove/loseMemory`` is drawn: most programs don't mean to outlast that.
+    /// Whether ``SimulatedMove/loseMemory`` can be drawn.
+    ///
+    /// Most programs are not designed to survive it.
     package var losesMemory = false
 
     package static let hostsLimit = 3
@@ -40,7 +47,7 @@ package struct SimulatedSchedule: Hashable, Sendable {
         self.hostCount = 1 + random.next(in: 0..<Self.hostsLimit)
     }
 
-    /// A schedule in which nothing disturbs: one host, and one thing after the other.
+    /// A schedule without faults, in which one host handles events in order.
     package static let calm: SimulatedSchedule = {
         var schedule = SimulatedSchedule(seed: 0)
         schedule.hostCount = 1
@@ -48,13 +55,13 @@ package struct SimulatedSchedule: Hashable, Sendable {
         return schedule
     }()
 
-    /// A shorter schedule that fails as well, with fewer hosts where that is enough.
+    /// Searches for a shorter schedule that also fails, with fewer hosts if possible.
     ///
     /// - Parameters:
-    ///   - moves: Those of a run that failed.
-    ///   - tryLimit: Runs that are spent at most.
-    ///   - fails: Runs a schedule, and says whether the same went wrong.
-    /// - Returns: The shortest that was found.
+    ///   - moves: The moves of a failed run.
+    ///   - tryLimit: The maximum number of runs to spend.
+    ///   - fails: Runs a schedule and returns whether the same failure occurred.
+    /// - Returns: The shortest schedule found.
     package func shortened(
         _ moves: [SimulatedMove],
         tryLimit: Int,
@@ -79,21 +86,25 @@ package struct SimulatedSchedule: Hashable, Sendable {
     }
 }
 
-/// How unkind the world of a seed is.
+/// A generator of random moves and faults for one seed.
 ///
-/// All of it is drawn, as a fixed mix tests one world only.
+/// The fault rates are also drawn from the seed, because a fixed mix would test only one kind of environment.
 struct Mischief {
-    /// In a hundred moves.
+    /// The percentage of moves that go to the program.
+    ///
+    /// The next two are for passing time and for stopping a host.
     private let programPercent: Int
     private let passPercent: Int
     private let stopPercent: Int
 
-    /// In a hundred looks, those that don't show all; in a hundred outcomes, those that are lost.
+    /// The percentage of log scans that see only some new entries.
+    ///
+    /// `unheardPercent` is the percentage of lost outcomes.
     private let delayPercent: Int
     private let unheardPercent: Int
     private var random: SplitMix64
 
-    /// Draws until the memory is lost; nil: it isn't, or was.
+    /// The number of draws until the memory is lost, or nil if no loss is planned or it has already happened.
     private var lossCountdown: Int?
 
     init(_ schedule: SimulatedSchedule) {
@@ -111,9 +122,10 @@ struct Mischief {
         self.random = random
     }
 
-    /// `turnCounts`: For each host how many actors could go on; nil where it is down.
+    /// Draws the next move.
     ///
-    /// `letterCount`: The choices among letters and commits of actors that aren't durable.
+    /// `turnCounts` has the number of ready actors for each host, or nil for a host that is down. `letterCount` is the
+    /// number of deliverable messages and commits of transient actors.
     mutating func next(_ turnCounts: [Int?], _ letterCount: Int, isProgramWaiting: Bool) -> SimulatedMove {
         self.lossCountdown? -= 1
         if self.lossCountdown == -1 {

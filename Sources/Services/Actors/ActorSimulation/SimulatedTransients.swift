@@ -2,23 +2,25 @@ internal import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// The actors of a simulation that aren't durable: one real lane, whose letters come in any order that keeps that of each sender.
+/// The transient actors of a simulation, which run in one real shard.
 ///
-/// Other actors go on while a clause waits for the log.
+/// Messages arrive in any order that preserves the order of each sender. Other actors continue while a clause waits for
+/// the log.
 final class SimulatedTransients {
-    /// A letter that is under way.
+    /// A message in flight.
     struct Sent {
         let letter: TransientLetter
         let signal: Signal?
 
-        /// The actor in memory that has sent it; nil for the log, timers and supervisors, whose letters keep their order.
+        /// The transient actor that sent the message, or nil for the log, timers and supervisors, whose messages keep
+        /// their order.
         let sender: TransientID?
 
-        /// Who has sent it, as the story names it; nil for a timer, and where no story is told.
+        /// The sender's name in the trace, or nil for a timer or if no trace is recorded.
         let author: String?
     }
 
-    /// What a clause has done with exact data, on its way to the log.
+    /// A clause's transaction on its way to the log.
     struct Commit {
         let ticket: Int64
         let transaction: DataTransaction
@@ -40,7 +42,7 @@ final class SimulatedTransients {
         (self.program, self.compiled, self.limits, self.seed) = (program, actors, limits, seed)
     }
 
-    /// The same node with an empty memory.
+    /// Returns the same node after it has lost its memory.
     func makeSuccessor() -> SimulatedTransients {
         SimulatedTransients(self.compiled, of: self.program, limits: self.limits, seed: self.seed &+ 1)
     }
@@ -50,13 +52,15 @@ final class SimulatedTransients {
         (self.compiled, self.types) = (actors, actors.types)
     }
 
-    /// What can happen next: the commits, then the letters.
+    /// The number of possible next events.
+    ///
+    /// Commits are numbered first, then messages.
     var choiceCount: Int { self.commits.count + self.choices.count }
 
-    /// The places of the letters that can come next.
+    /// The indices of the messages that can be delivered next.
     var choices: [Int] {
         var blocked: Set<Pair> = []
-        // Real letters wait for an actor that is being spawned.
+        // In a real system, messages wait for an actor that is being spawned.
         var unborn: Set<TransientID> = []
         return self.letters.indices.filter { place in
             let (sent, receiver) = (self.letters[place], self.letters[place].letter.receiver)
@@ -74,7 +78,7 @@ final class SimulatedTransients {
         let receiver: TransientID
     }
 
-    /// Puts questions behind the clauses that hold them up, where probes look for them.
+    /// Moves requests into the backlogs of their blocked receivers, where deadlock probes look for them.
     func lineUpQuestions() {
         var blocked: Set<Pair> = []
         self.letters = self.letters.filter { sent in
@@ -90,7 +94,7 @@ final class SimulatedTransients {
 
     func remove(at place: Int) -> Sent { self.letters.remove(at: place) }
 
-    /// Puts what the lane has on its way.
+    /// Moves the shard's outgoing messages into flight and returns them.
     func collect(from sender: TransientID? = nil, called author: String?) -> [Sent] {
         let new = self.actors.takeLetters().map {
             Sent(letter: $0, signal: Signal($0, typeCount: self.types.count), sender: sender, author: author)
@@ -101,7 +105,7 @@ final class SimulatedTransients {
 
     func address(of actor: TransientID) -> ActorAddress { actor.address(of: self.program, self.types) }
 
-    /// Nil for an actor that is durable, or isn't there.
+    /// Returns an actor's state, or nil if the actor is durable or does not exist.
     func state(of address: ActorAddress) -> [UInt8]? {
         TransientID(address, of: self.program, self.types).flatMap { self.actors.state(of: $0) }
     }

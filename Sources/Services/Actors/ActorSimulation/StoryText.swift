@@ -2,26 +2,27 @@ internal import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// Names and values as people read them.
+/// Human-readable formatting of the names and values in a simulation trace.
 enum StoryText {
     static let program = "the program"
 
-    /// Characters of a value that are shown.
+    /// The maximum number of characters shown of a value.
     private static let limit = 100
 
-    /// `counter`, or `account "a"`.
+    /// Returns an actor's name, such as `counter` or `account "a"`.
     static func name(_ address: ActorAddress) -> String {
         guard let key = address.key else { return address.type }
         return "\(address.type) \(self.text(key))"
     }
 
-    /// `accounts "a"` for the entry of a map.
+    /// Returns a key's name, such as `accounts "a"` for a map entry.
     static func name(_ key: DataKey) -> String {
         let name = key.space.split(separator: ":", maxSplits: 1).last.map(String.init) ?? key.space
         return key.key.isEmpty ? name : "\(name) \(self.text(Array(key.key)))"
     }
 
-    /// What stands before the names of programs: `map`, `queue`, `lock`.
+    /// Returns the prefix of a key's space that precedes the name chosen by the program, such as `map`, `queue` or
+    /// `lock`.
     static func form(of key: DataKey) -> String {
         key.space.split(separator: ":", maxSplits: 1).first.map(String.init) ?? key.space
     }
@@ -46,7 +47,7 @@ enum StoryText {
         return self.shortened(value.tag == .string ? "\"\(shown)\"" : shown)
     }
 
-    /// A message as it is written: `(take 2)`.
+    /// Formats a message as it appears in source code, such as `(take 2)`.
     static func call(_ elements: [Value]) -> String { "(\(elements.map { self.text($0) }.joined(separator: " ")))" }
 
     static func text(milliseconds: Int64) -> String {
@@ -70,20 +71,20 @@ enum StoryText {
     }
 }
 
-/// What somebody says to an actor.
+/// A message to an actor, decoded for a simulation trace.
 struct StoryMessage {
     enum Kind {
         case statement
-        /// Somebody waits for an answer.
+        /// The sender waits for a reply.
         case question
-        /// To this message.
+        /// A reply to the given request.
         case answer(String)
         case failure(String)
     }
 
     let kind: Kind
 
-    /// The message as it is written; for an answer its value, for a failure the reason.
+    /// The message as it appears in source code, the value of a reply, or the reason for a failure.
     let text: String
 
     init(_ content: [UInt8]) {

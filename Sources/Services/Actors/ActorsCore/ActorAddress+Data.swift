@@ -1,24 +1,28 @@
 package import DataCore
 package import Engine
 
-/// Where the ``DataStore`` keeps what belongs to an actor: its state and its mailbox have one key.
+/// The keys under which the ``DataStore`` keeps an actor's data.
+///
+/// The state and the mailbox share one key.
 extension ActorAddress {
     private static let spacePrefix = KeySpace.actors.rawValue
 
-    /// Nil where the names of the program and the type, or the key, are too long.
+    /// The actor's key in the store, or nil if the program name, the type name or the key is too long.
     package var dataKey: DataKey? {
         DataKey(Self.space(of: self.program), Array(self.type.utf8) + [0] + (self.key ?? []))
     }
 
     package static func space(of program: String) -> String { self.spacePrefix + program }
 
-    /// Where the names of nodes are that were chosen for actors; the others go where there is room.
+    /// Returns the key space that holds the nodes explicitly chosen for actors.
+    ///
+    /// Other actors go to nodes with free capacity.
     package static func placeSpace(of program: String) -> String { KeySpace.actorPlacements.name(of: program) }
 
-    /// Where `distribute-state` keeps values.
+    /// Returns the key space in which `distribute-state` stores values.
     package static func copySpace(of program: String) -> String { KeySpace.actorCopies.name(of: program) }
 
-    /// What it takes for an actor to be there, and to be on a node if one is named.
+    /// Returns the operations that create an actor and, if a node is named, place it on that node.
     package static func operations(of spawn: ActorSpawn) -> [DataTransaction.Operation]? {
         guard let key = spawn.address.dataKey else { return nil }
         let letter = DataTransaction.Operation.append(key, Letter.spawn(spawn.state).encoded, milliseconds: 0)
@@ -30,12 +34,12 @@ extension ActorAddress {
         return [.set(place, Array(node.utf8), milliseconds: nil), letter]
     }
 
-    /// Nil for a space that isn't of actors.
+    /// Returns the program that owns an actor key space, or nil for any other space.
     package static func program(ofSpace space: String) -> String? {
         space.hasPrefix(self.spacePrefix) ? String(space.dropFirst(self.spacePrefix.count)) : nil
     }
 
-    /// Nil for a key that isn't an actor's.
+    /// Decodes an actor's key, or returns nil for any other key.
     package init?(_ key: DataKey) {
         let space = key.space
         guard space.hasPrefix(Self.spacePrefix), let end = key.key.firstIndex(of: 0) else { return nil }
@@ -51,10 +55,10 @@ extension ActorAddress {
 extension ActorQuestion {
     package static let space = KeySpace.replies.rawValue
 
-    /// For so long an answer is kept that nobody takes: a day.
+    /// The retention time of an uncollected reply, which is one day.
     static let answerMilliseconds: Int64 = 86_400_000
 
-    /// The row in which whoever asked finds the answer.
+    /// The key of the row from which the caller reads the reply.
     package var answerKey: DataKey {
         let bytes = [self.client, self.number].flatMap { number in
             (0..<8).map { UInt8(truncatingIfNeeded: number >> Int64(8 * $0)) }

@@ -1,29 +1,31 @@
 package import DataCore
 internal import Engine
 
-/// How many actors there are, and what waits for them, by program and type.
+/// The numbers of actors and of their pending messages, by program and type.
 package struct ActorCensus: Hashable, Sendable {
     package struct Count: Hashable, Sendable {
         package let program: String
         package let type: String
 
-        /// Those that have a state.
+        /// The number of actors that have a state.
         package var actorCount = 0
 
-        /// Messages that wait in their mailboxes.
+        /// The number of messages waiting in their mailboxes.
         package var letterCount = 0
 
-        /// Messages of durable timers that have not fired.
+        /// The number of durable timer messages that have not fired.
         package var delayedCount = 0
 
-        /// Letters that they didn't take, as far as these are kept.
+        /// The number of their dead letters that are still retained.
         package var deadLetterCount = 0
     }
 
-    /// By program and type.
+    /// The counts, sorted by program and type.
     package let counts: [Count]
 
-    /// Looks at every actor, which takes a moment where there are many; `transients` are those that nodes have in memory.
+    /// Counts by scanning every actor, which is slow if there are many.
+    ///
+    /// `transients` has the counts of the actors in the nodes' memory.
     package init(_ store: DataStore, transients: [Count] = []) {
         let programs = store.bytes.keys.compactMap { ActorAddress.program(ofSpace: $0) } + transients.map(\.program)
         self.counts = Set(programs).sorted().flatMap { Self.counts(of: $0, in: store, transients) }

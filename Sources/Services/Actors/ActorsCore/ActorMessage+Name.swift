@@ -1,7 +1,7 @@
 internal import Engine
 
 extension ActorMessage {
-    /// What a message is called: `increment` for `(increment 5)`; nil where it is another value.
+    /// Returns the name of a message, such as `increment` for `(increment 5)`, or nil if the message has no name.
     static func name(of content: [UInt8]) -> String? {
         var arena = Arena(limitBytes: 16 << 20, firstBytes: 4_096)
         guard let message = try? ValueCodec.decode(NumberedReply(content)?.message ?? content, in: &arena) else {

@@ -2,18 +2,21 @@ package import Engine
 package import FluentSyntax
 package import WireFormat
 
-/// What other programs, and later versions of its own, need to know of a type of actors.
+/// The summary of an actor type that other programs and later versions of the same program need.
 package struct ActorOutline: Hashable, Sendable {
     package let name: String
     package let isExported: Bool
 
-    /// Not among its bytes, but behind those of its program; the first of these had no placements.
+    /// Whether the type is durable.
+    ///
+    /// This and `placement` are encoded at the end of the program, not in the outline. The earliest encodings had no
+    /// placements.
     package var isDurable = true
     package var placement: ActorPlacement?
     private let version: Int64
     private let hasUpgrade: Bool
 
-    /// Of its first state; empty where that says nothing.
+    /// The shape of the initial state, or an empty string if that state reveals no shape.
     private let shape: String
 
     package static func all(of actors: CompiledActors, limits: MachineLimits) -> [ActorOutline] {
@@ -31,9 +34,10 @@ package struct ActorOutline: Hashable, Sendable {
         }
     }
 
-    /// Why it can't go on with the states of an earlier one; nil where it can.
+    /// Returns the reason why this type cannot take over the states of an earlier version, or nil if it can.
     ///
-    /// `newestState`: The highest version among those, which is lower than the type's until one was upgraded; nil without any.
+    /// `newestState` returns the highest version among the stored states, or nil if there are none. That version is
+    /// lower than the type's until a state has been upgraded.
     package func objection<Failure>(
         toFollowing old: ActorOutline,
         newestState: () throws(Failure) -> Int64?

@@ -2,21 +2,24 @@ package import DataCore
 package import Engine
 package import WireFormat
 
-/// What is kept of an actor.
+/// The stored record of a durable actor.
 package struct ActorRecord: Hashable, Sendable {
-    /// The version of its type that wrote the state.
+    /// The version of the actor type that wrote the state.
     package var version: Int64
 
-    /// As the actor's functions have it, encoded.
+    /// The encoded state that the actor's functions see.
     package var state: [UInt8]
 
-    /// Who is told when it ends.
+    /// The actors to notify when this actor ends.
     package var watchers: [ActorAddress] = []
 
-    /// What it was spawned with, for supervisors that restart it; nil: what its type begins with.
+    /// The state that the actor was spawned with, which supervisors restore on restart, or nil for the type's initial
+    /// state.
     package var first: [UInt8]?
 
-    /// More are told that it has ended at once.
+    /// The maximum number of watchers.
+    ///
+    /// Further watchers are notified immediately that the actor has ended.
     static let watchersLimit = 1_000
 
     package init(version: Int64, state: [UInt8]) {
@@ -43,24 +46,24 @@ package struct ActorRecord: Hashable, Sendable {
     }
 }
 
-/// What lies in a mailbox.
+/// An item in an actor's mailbox.
 package enum Letter: Hashable, Sendable {
     /// The content of an ``ActorMessage``.
     case message([UInt8], Envelope = Envelope())
 
-    /// Somebody wants the actor to be there, with this state; nil: what its type begins with.
+    /// A request to create the actor with this state, or with the type's initial state if the value is nil.
     case spawn([UInt8]?)
 
-    /// An actor wants to hear of its end.
+    /// A request from another actor to be notified when this actor ends.
     case watch(ActorAddress)
 
-    /// What the actor answers later to somebody who isn't one.
+    /// A delayed reply from this actor to a caller that is not an actor.
     case answer(ActorQuestion, [UInt8])
 
-    /// A supervisor wants the actor to have its first state again.
+    /// A supervisor's command to reset the actor to its initial state.
     case restart
 
-    /// The same for all actors of some types but this one, which sees to it, behind one of them.
+    /// A command for this actor to restart all other actors of the given types, continuing after the given key.
     case restartOthers([String], after: DataKey?)
 
     private enum Tag {
@@ -100,7 +103,7 @@ package enum Letter: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// The name of a timer is ignored.
+    /// Decodes a mailbox item, ignoring the name of a timer.
     package init(_ bytes: [UInt8]) throws(MessageError) {
         var reader = MessageReader(NamedItem.parts(of: bytes).map { Array($0.payload) } ?? bytes)
         switch try reader.read(UInt8.self) {
@@ -122,11 +125,11 @@ package enum Letter: Hashable, Sendable {
     }
 }
 
-/// What somebody who isn't an actor is answered.
+/// A reply to a caller that is not an actor.
 package enum ActorAnswer: Hashable, Sendable {
     /// An encoded value.
     case value([UInt8])
-    /// Why there is none.
+    /// The reason why there is no value.
     case failure(String)
 
     package var encoded: [UInt8] {

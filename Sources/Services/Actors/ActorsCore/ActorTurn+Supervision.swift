@@ -2,11 +2,11 @@ package import DataCore
 package import Engine
 package import FluentSyntax
 
-/// Where actors read what isn't their own.
+/// A source from which actors read data other than their own state.
 package protocol ActorSource: DataSource {
     func row(_ key: DataKey) throws(EvaluationError.Code) -> DataStore.Row?
 
-    /// Some actors of a type that have a state or letters, behind one of them.
+    /// Returns a page of the actors of a type that have a state or messages, starting after the key `last`.
     func actors(
         ofType type: String,
         of program: String,
@@ -15,14 +15,18 @@ package protocol ActorSource: DataSource {
     ) throws(EvaluationError.Code) -> (keys: [DataKey], isLast: Bool)
 }
 
-/// What comes of an actor whose step has failed: a part of the same turn, so that it counts once.
+/// The supervision of an actor whose step has failed.
+///
+/// It is part of the same turn, so it takes effect exactly once.
 extension ActorTurn {
-    /// Actors that one letter restarts.
+    /// The maximum number of actors that one message restarts.
     static let restartedLimit = 500
 
-    /// Does what the supervisor says, or the one above it; nothing where there is none.
+    /// Applies the verdict of the actor's supervisor, escalating if necessary.
     ///
-    /// `error`: What ``ActorMachine/value(of:)`` said of the reason.
+    /// Does nothing if the actor has no supervisor.
+    ///
+    /// `error` is the failure as encoded by ``ActorMachine/value(of:)``.
     mutating func supervise(
         _ error: [UInt8],
         _ reason: String,
@@ -63,7 +67,7 @@ extension ActorTurn {
         }
     }
 
-    /// - Returns: False where there were too many restarts, or the actor can't begin.
+    /// Restarts the actor, and returns false if the restart limit is reached or the actor cannot start.
     private mutating func restart(
         _ child: String,
         by place: Int,
@@ -84,7 +88,7 @@ extension ActorTurn {
             self.note("\(supervisor.name) can't restart \(self.address.type): \(error.code.message)")
             return false
         }
-        // A supervisor that begins again has restarted nothing yet.
+        // A restarted supervisor starts with an empty restart history.
         if let key = RestartHistory.key(of: child, in: self.address.program), child != self.address.type {
             self.restarts[key] = Restarts(
                 version: try self.restarts(key).version,
@@ -96,7 +100,7 @@ extension ActorTurn {
         return true
     }
 
-    /// Gives the actor the state that it had first.
+    /// Resets the actor to its initial state.
     mutating func beginAgain(by machine: inout ActorMachine, at moment: ActorMoment) throws(EvaluationError) {
         guard var record = self.record else { return }
         if let first = record.first {
@@ -109,7 +113,7 @@ extension ActorTurn {
         (self.isChanged, self.isRemoved) = (true, false)
     }
 
-    /// Lets all actors of some types begin again, but for this one: some now, and the rest with another letter.
+    /// Restarts all other actors of the given types, one batch now and the rest through a follow-up message.
     mutating func restartOthers(_ types: [String], after last: DataKey?) throws(EvaluationError) {
         let transient = self.types.filter { !$0.isDurable }.map(\.name)
         self.operations += types.filter { transient.contains($0) }.compactMap {
@@ -133,15 +137,15 @@ extension ActorTurn {
         if !types.isEmpty { self.post(.restartOthers(Array(types), after: last), to: self.address) }
     }
 
-    // MARK: Counting
+    // MARK: Restart limits
 
-    /// What a supervisor has restarted, as this turn leaves it.
+    /// A supervisor's restart history, including the changes of this turn.
     struct Restarts {
-        /// Of its row.
+        /// The version of the history's row.
         let version: UInt64
         var history = RestartHistory()
 
-        /// How long it matters.
+        /// The retention time of the history.
         var milliseconds: Int64
     }
 

@@ -1,7 +1,7 @@
 internal import DataCore
 internal import Engine
 
-/// The named timers of a durable actor are named items of its mailbox.
+/// The named timers of a durable actor, which are stored as named items in its mailbox.
 extension ActorTurn {
     /// The timers that this turn has replaced or cancelled; their old messages may be among the messages of the turn.
     struct RevokedTimers: Sendable {

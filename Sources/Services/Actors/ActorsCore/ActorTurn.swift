@@ -4,18 +4,19 @@ package import Engine
 package import FluentSyntax
 internal import WireFormat
 
-/// What some letters do to one actor: one transaction, so that all of it counts, or nothing.
+/// A batch of one actor's messages, processed in one atomic transaction.
 ///
 /// ## Order of calls
-/// ``take(_:by:at:)`` for letters in their order, as long as ``hasRoom``; then ``transaction(reading:)``.
+/// Call ``take(_:by:at:)`` for each message in order while ``hasRoom`` is true, and then call
+/// ``transaction(reading:)``.
 package struct ActorTurn: Sendable {
-    /// Letters that an actor gets at a time: one actor takes no more in a round of the log.
+    /// The maximum number of messages in a turn, and therefore for one actor in one round of the log.
     package static let letterLimit = 512
 
     let address: ActorAddress
     let key: DataKey
 
-    /// Its place among the types of its program.
+    /// The index of the actor's type among the program's types.
     let type: Int
     let types: [ActorType]
     var record: ActorRecord?
@@ -25,51 +26,55 @@ package struct ActorTurn: Sendable {
     var byteCount = 0
     var revokedTimers = RevokedTimers()
 
-    /// A batch of the letters that go on to an actor which isn't durable, once this counts.
+    /// A batch of messages to forward to a transient actor after the turn commits.
     package internal(set) var passed: [UInt8] = []
 
-    /// What letters did with exact data; nil where there are none.
+    /// The reads and writes of the messages in the transactional store, or nil if no store is available.
     var work: DataWork?
     let source: (any ActorSource)?
 
-    /// The last questions that it has answered: a clause that answers twice does so at once.
+    /// The most recently answered requests.
+    ///
+    /// A few suffice, because a clause that replies twice does so in the same step.
     private var answered: [ActorQuestion] = []
     private static let answeredLimit = 4
 
-    /// Where it wants new actors to run.
+    /// The nodes that the actor has chosen for the actors it spawned.
     package private(set) var chosenNodes: Set<String> = []
 
-    /// What supervisors have restarted, by their rows.
+    /// The supervisors' restart histories, by row key.
     var restarts: [DataKey: Restarts] = [:]
 
-    /// Whether a letter was left where it is, as nobody could read what it needs.
+    /// Whether a message was left in the mailbox because the data that it needs could not be read.
     private var isInterrupted = false
 
-    /// Why the last letter that failed did.
+    /// The error of the last message that failed.
     package private(set) var failure: EvaluationError?
 
-    /// What people are told, once it counts.
+    /// The output lines to emit after the turn commits.
     package private(set) var lines: [ActorStep.Line] = []
 
     package private(set) var spans: [TracedStep] = []
 
-    /// Of the message that is being taken, where the last of the spans is its own.
+    /// The envelope of the current message, if the last span belongs to that message.
     private var traced: Envelope?
 
-    /// Letters that are used up, and those of them that the actor didn't take.
+    /// The number of consumed messages.
+    ///
+    /// `refusalCount` is the number of those that the actor rejected.
     package private(set) var letterCount = 0
     package private(set) var refusalCount = 0
 
-    /// Bytes after which no further letter is taken.
+    /// The transaction size after which no further message is processed.
     private static let bytesLimit = 4 << 20
 
-    /// Nil where the program has no such actor, or is older than its state: another one has taken its place.
+    /// Starts a turn, or returns nil if the program does not define the actor or a newer program wrote its state.
     ///
     /// - Parameters:
-    ///   - key: Where the actor's state and mailbox are.
-    ///   - record: Nil where there is none yet.
-    ///   - types: The actors of the program.
-    ///   - source: Where letters read exact data; nil: nowhere.
+    ///   - key: The key of the actor's state and mailbox.
+    ///   - record: The actor's record, or nil if it has none yet.
+    ///   - types: The program's actor types.
+    ///   - source: The source from which messages read the transactional store, if any.
     package init?(
         _ key: DataKey,
         _ record: ActorRecord?,
@@ -90,7 +95,7 @@ package struct ActorTurn: Sendable {
         self.work = source.map { DataWork(reading: $0) }
     }
 
-    /// Why ``init(_:_:types:reading:)`` has no turn, for people.
+    /// Returns a warning that explains why ``init(_:_:types:reading:)`` returned nil.
     package static func obstacle(_ key: DataKey, _ record: ActorRecord?, types: [ActorType]) -> String {
         let name = ActorAddress(key)?.type ?? "an actor"
         guard let type = types.first(where: { $0.name == name }), let record else {
@@ -100,9 +105,10 @@ package struct ActorTurn: Sendable {
             + "has version \(type.version); run the newer one, or raise :version here and write an :upgrade"
     }
 
-    /// Why it makes no headway, for people; nil where a conflict wasn't about exact data.
+    /// Returns a warning that names the data on which this actor keeps conflicting, or nil if the conflict was not
+    /// about shared data.
     package func obstacle(_ outcome: DataOutcome?) -> String? {
-        // The first read is that of its own state.
+        // The first read is the actor's own state.
         guard case .conflict(let read)? = outcome, read > 0 else { return nil }
         let reads = self.transaction().reads
         guard reads.indices.contains(read - 1) else { return nil }
@@ -116,12 +122,14 @@ package struct ActorTurn: Sendable {
             && self.operations.count < DataTransaction.portionLimit / 2
     }
 
-    /// Whether the transaction holds all that one more function may do; supervisors above each other run several for a letter.
+    /// Whether the transaction has capacity for the effects of one more function.
+    ///
+    /// Nested supervisors run several functions for one message.
     var holdsAnotherFunction: Bool {
         self.byteCount < 2 * Self.bytesLimit && self.operations.count < DataTransaction.portionLimit
     }
 
-    /// The whole turn; `reads` must still hold.
+    /// Returns the transaction for the whole turn, which commits only if `reads` are still current.
     package func transaction(reading reads: [DataTransaction.Read] = []) -> DataTransaction {
         var operations = self.operations
         if self.isChanged, !self.isPassing, let record {
@@ -145,7 +153,7 @@ package struct ActorTurn: Sendable {
         )
     }
 
-    // MARK: Letters
+    // MARK: Messages
 
     package mutating func take(_ item: QueueItem, by machine: inout ActorMachine, at moment: ActorMoment) {
         // The operation that revokes a timer also removes its message.
@@ -177,7 +185,7 @@ package struct ActorTurn: Sendable {
         }
     }
 
-    /// Uses a letter up without giving it to the actor.
+    /// Consumes a message as failed without delivering it to the actor.
     package mutating func refuse(_ item: QueueItem, because reason: String) {
         self.useUp(item)
         self.fail(item, reason)
@@ -243,7 +251,7 @@ package struct ActorTurn: Sendable {
         guard !envelope.isForeign || self.types[self.type].isExported else {
             return self.fail(item, "it takes no messages of other programs; define it with :exported true")
         }
-        // One that is spawned has a letter that says so in front.
+        // A spawned actor receives its spawn message before any other.
         guard self.record != nil || self.types[self.type].placement != .anywhere else {
             return self.fail(item, "there is no such actor any more")
         }
@@ -273,7 +281,7 @@ package struct ActorTurn: Sendable {
         if step.stops { self.end("stopped") }
     }
 
-    /// A step has failed: its letter is used up, and a supervisor decides about the actor.
+    /// Handles a failed step by consuming its message and letting a supervisor decide about the actor.
     private mutating func fail(
         _ item: QueueItem,
         _ error: EvaluationError,
@@ -293,10 +301,11 @@ package struct ActorTurn: Sendable {
         }
     }
 
-    /// Does what a function wants to be done besides the new state.
+    /// Performs the effects of a step other than the state change.
     mutating func carryOut(_ step: ActorStep) {
         self.lines += step.lines
-        // New actors are there before somebody writes to them, and are watched before that ends them.
+        // Spawns and watches come before sends, so that a new actor exists before it gets a message, and is watched
+        // before a message can end it.
         for spawn in step.spawned {
             guard let operations = ActorAddress.operations(of: spawn) else {
                 self.note("can't make a \(spawn.address.type): its key is too long")
@@ -337,7 +346,7 @@ package struct ActorTurn: Sendable {
         self.post(.message(ActorMessage.down(self.address, reason: reason)), to: watcher)
     }
 
-    // MARK: What comes of them
+    // MARK: Effects
 
     private mutating func send(_ message: ActorMessage, _ envelope: Envelope, after milliseconds: Int64) {
         switch message.target {
@@ -352,7 +361,7 @@ package struct ActorTurn: Sendable {
     }
 
     private mutating func answer(_ question: ActorQuestion, _ answer: ActorAnswer) {
-        // The first one counts.
+        // Only the first reply takes effect.
         guard !self.answered.contains(question) else { return }
         self.answered = self.answered.suffix(Self.answeredLimit - 1) + [question]
         let content = answer.encoded
@@ -377,7 +386,8 @@ package struct ActorTurn: Sendable {
         self.operations.append(.set(key, copy.state, milliseconds: nil))
     }
 
-    /// The letter is used up: whoever asked is told why there is no answer; if nobody did, the letter is kept.
+    /// Reports a consumed message's failure to the caller, or keeps the message as a dead letter if no caller waits for
+    /// a reply.
     private mutating func fail(_ item: QueueItem, _ reason: String) {
         guard case .message(let content, _)? = try? Letter(item.content),
             let asker = ActorMessage.failure(of: content, reason: "\(self.address.type): \(reason)")
@@ -395,7 +405,9 @@ package struct ActorTurn: Sendable {
         return "it took more than \(steps) steps; is there an endless loop or recursion?"
     }
 
-    /// `content`: Of the message; nil where it is none.
+    /// Records and logs a rejection.
+    ///
+    /// `content` is nil if the mailbox item is not an ordinary message.
     private mutating func noteRefusal(of content: [UInt8]?, _ reason: String) {
         let name = content.flatMap { ActorMessage.name(of: $0) } ?? "a message"
         self.refusalCount += 1

@@ -1,7 +1,7 @@
 package import DataCore
 package import Engine
 
-/// Where the ``DataStore`` keeps what functions read and change.
+/// The ``DataStore`` keys of the data that functions read and write.
 extension DataPlace {
     package var dataKey: DataKey {
         let key =
@@ -26,7 +26,7 @@ extension DataItem {
     }
 }
 
-/// What functions have done, as parts of a ``DataTransaction``.
+/// The conversion of a function's reads and writes into the parts of a ``DataTransaction``.
 extension DataWork {
     package var transactionReads: [DataTransaction.Read] {
         self.reads.compactMap { read in
@@ -44,7 +44,7 @@ extension DataWork {
         return transaction
     }
 
-    /// The other reads; they change nothing.
+    /// The queue reads, expressed as operations that check but change nothing.
     package var transactionChecks: [DataTransaction.Operation] {
         self.reads.compactMap { read in
             guard case .item(let queue, let after, let number) = read else { return nil }

@@ -2,13 +2,13 @@ internal import DataCore
 package import Engine
 internal import WireFormat
 
-/// A message that an actor didn't take, with the reason.
+/// A message that an actor did not handle, with the reason.
 ///
-/// It is kept for two weeks, so that people can look at it and send it again.
+/// It is kept for two weeks so that users can inspect and resend it.
 package struct DeadLetter: Hashable, Sendable {
     package let actor: ActorAddress
 
-    /// As it lay in the mailbox.
+    /// The message as it was encoded in the mailbox.
     package let letter: [UInt8]
     package let reason: String
 
@@ -24,7 +24,9 @@ package struct DeadLetter: Hashable, Sendable {
 
     package static func space(of program: String) -> String { self.spacePrefix + program }
 
-    /// The row that keeps it; `numbers` are its own, and the first is that of an item, or comes between those.
+    /// Returns the operation that stores the dead letter.
+    ///
+    /// `numbers` form its unique key. The first number is an item number or sorts among item numbers.
     func row(_ numbers: [UInt64]) -> DataTransaction.Operation? {
         let bytes = numbers.flatMap { number in
             (0..<8).reversed().map { UInt8(truncatingIfNeeded: number >> UInt64(8 * $0)) }

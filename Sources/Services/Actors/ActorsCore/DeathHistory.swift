@@ -1,17 +1,19 @@
-/// The letters that a process worked on when it died: one that kills whoever takes it must not do so for ever.
+/// The messages that were being handled when the process crashed.
+///
+/// The history prevents a poison message from crashing the process forever.
 package struct DeathHistory: Sendable {
-    /// Numbers of letters, once for each death, the newest last.
+    /// The message numbers, one entry for each crash, with the newest last.
     package let letters: [UInt64]
     private let fatal: Set<UInt64>
 
     package static let lettersLimit = 1_024
     private static let deathsLimit = 3
 
-    /// What people are told of such a letter.
+    /// The failure reason that is reported for a poison message.
     package static let reason =
         "its process died \(deathsLimit) times while it worked on it; mend that, and send it again"
 
-    /// `letters`: 0 stands for none.
+    /// Creates a history from message numbers, ignoring zeros.
     package init(_ letters: [UInt64]) {
         self.letters = letters.filter { $0 != 0 }.suffix(Self.lettersLimit)
         let deaths = Dictionary(self.letters.map { ($0, 1) }, uniquingKeysWith: +)

@@ -1,15 +1,15 @@
 package import CoreTypes
 internal import WireFormat
 
-/// What travels with a message besides its content.
+/// The metadata that accompanies a message.
 package struct Envelope: Hashable, Sendable {
-    /// Whether another program has sent it unasked: only exported actors take it.
+    /// Whether the message is an unsolicited one from another program, which only exported actors accept.
     package var isForeign: Bool
 
-    /// The span that has sent it; nil where nobody follows the message.
+    /// The span that sent the message, or nil if the message is not traced.
     package var parent: TraceContext?
 
-    /// Spans that the message and all that comes of it may have: actors can write to each other for ever.
+    /// The maximum number of spans for the message and its consequences, because actors can exchange messages forever.
     package var spanBudget: UInt16
 
     package static let spansLimit: UInt16 = 128
@@ -20,7 +20,7 @@ package struct Envelope: Hashable, Sendable {
         self.spanBudget = self.parent == nil ? 0 : spanBudget
     }
 
-    /// That of one of `count` messages which a step sends: they share what is left of the budget.
+    /// Returns the envelope for one of the `count` messages that a step sends, which share the remaining span budget.
     func handedOn(by span: TraceContext, place: Int, of count: Int) -> Envelope {
         let (share, rest) = (Int(self.spanBudget) - 1).quotientAndRemainder(dividingBy: count)
         return Envelope(parent: span, spanBudget: UInt16(clamping: place < rest ? share + 1 : share))
@@ -53,7 +53,7 @@ package struct TracedStep: Hashable, Sendable {
     package let context: TraceContext
     package let parent: UInt64
 
-    /// The type of the actor and the name of the message: `cart add`.
+    /// The actor type and the message name, such as `cart add`.
     package let name: String
     package internal(set) var failure: String?
 }

@@ -1,9 +1,9 @@
 package import DataCore
 package import Engine
 
-/// The exact data of one moment, for steps of actors.
+/// A snapshot of the transactional store, from which actor steps read.
 ///
-/// What was changed meanwhile the log finds when it takes the turn, which then runs again.
+/// The log detects concurrent changes when the turn commits, and the turn is then retried.
 package struct StoreCopy: ActorSource {
     private let store: DataStore
 
@@ -31,7 +31,7 @@ package struct StoreCopy: ActorSource {
         let query = DataQuery.rows(space: space, prefix: prefix, after: last)
         guard let page = try? DataStore.rows(from: self.store.answer(query.encoded)) else { return ([], true) }
         let end = page.isLast ? nil : page.elements.last?.key
-        // Those whose first message still waits.
+        // These actors have no state yet because their first message is still waiting.
         let unbegun = self.store.filledQueues(in: space).filter { mailbox in
             mailbox.key.starts(with: prefix) && self.store[mailbox] == nil
                 && last.map { Self.precedes($0, mailbox) } ?? true && end.map { Self.precedes(mailbox, $0) } ?? true
@@ -40,7 +40,7 @@ package struct StoreCopy: ActorSource {
         return (Array(keys.prefix(limit)), page.isLast && keys.count <= limit)
     }
 
-    /// The order of pages.
+    /// Compares keys in the order in which pages return them.
     private static func precedes(_ left: DataKey, _ right: DataKey) -> Bool {
         left.bucket == right.bucket ? left < right : left.bucket < right.bucket
     }

@@ -3,12 +3,12 @@ internal import Engine
 internal import FluentSyntax
 package import WireFormat
 
-/// Who supervises whom in a program, and who begins again with whom.
+/// A program's supervision tree, which determines each child's supervisor and which children restart together.
 struct Supervision {
     let types: [ActorType]
     let supervisors: [ActorSupervisor]
 
-    /// The place of whoever decides about a type of actors, or about a supervisor; nil where nobody does.
+    /// Returns the index of the supervisor of an actor type or of another supervisor, or nil if there is none.
     func supervisor(of name: String) -> Int? {
         if let place = self.supervisors.firstIndex(where: { $0.children.contains(name) }) { return place }
         let named =
@@ -16,8 +16,9 @@ struct Supervision {
         return named.flatMap { named in self.supervisors.firstIndex { $0.name == named } }
     }
 
-    /// Types whose actors all get their first state when `supervisor` restarts one of its children: a type stands there for the
-    /// one actor of it that has failed.
+    /// Returns the types whose actors are all reset when `supervisor` restarts `child`.
+    ///
+    /// If `child` is an actor type, it represents only the one actor that failed.
     func restarted(with child: String, by supervisor: Int) -> [String] {
         let children = self.children(of: supervisor)
         let own = self.supervisors.contains { $0.name == child } ? self.types(below: child) : []
@@ -29,7 +30,7 @@ struct Supervision {
         }
     }
 
-    /// Those that it names, and behind them those that name it.
+    /// Returns the children that the supervisor lists, followed by those that name it as their supervisor.
     private func children(of supervisor: Int) -> [String] {
         let itself = self.supervisors[supervisor]
         let others =
@@ -54,14 +55,14 @@ struct Supervision {
     }
 }
 
-/// When a supervisor has restarted something, as a row keeps it.
+/// The times of a supervisor's recent restarts, as stored in a row.
 package struct RestartHistory: Hashable, Sendable {
-    /// Milliseconds since 1970.
+    /// The restart times in milliseconds since 1970.
     private(set) var moments: [Int64] = []
 
     init() {}
 
-    /// Counts a restart, if there may be another one now.
+    /// Records a restart and returns true, or returns false if the supervisor's limit is reached.
     mutating func add(_ moment: Int64, for supervisor: ActorSupervisor) -> Bool {
         self.moments.removeAll { moment - $0 >= supervisor.milliseconds }
         guard self.moments.count < supervisor.restartLimit else { return false }
@@ -73,7 +74,7 @@ package struct RestartHistory: Hashable, Sendable {
 
     package static func isKept(in space: String) -> Bool { space.hasPrefix(self.spacePrefix) }
 
-    /// Nil where a name is too long.
+    /// Returns the key of a supervisor's history, or nil if a name is too long.
     static func key(of supervisor: String, in program: String) -> DataKey? {
         DataKey(self.spacePrefix + program, supervisor.utf8)
     }

@@ -3,58 +3,59 @@ package import DataCore
 internal import DequeModule
 package import Engine
 
-/// Decides which actors of a program get their letters next.
+/// A scheduler that decides which actors of a program receive their messages next.
 ///
-/// An actor has one turn at a time, and the next begins when this process has seen what came of the one before. Should two processes
-/// run the same actor, the log takes the turn of one of them.
+/// An actor has one turn at a time, and its next turn starts after this process has seen the outcome of the previous
+/// one. If two processes run the same actor, the log accepts only one of their turns.
 package struct TurnScheduler: Sendable {
-    /// An actor with the letters that are its own until ``ended(_:_:)``.
+    /// An actor and the messages that are reserved for it until ``ended(_:_:)``.
     package struct Turn: Sendable {
         package let mailbox: DataKey
         package let letters: [QueueItem]
 
-        /// What is kept of the actor; nil where it isn't there yet.
+        /// The actor's stored record, or nil if the actor does not exist yet.
         package let row: DataStore.Row?
 
-        /// How many of its last turns were in vain, as others had changed what they read.
+        /// The number of the actor's consecutive turns that ended in a conflict.
         package let lostCount: Int
 
-        /// When the first of those turns began, by the caller's clock; nil if there was none, or it has not said.
+        /// The start time of the first of those turns by the caller's clock, or nil if there was none or the caller
+        /// gave no time.
         package let lostSince: Duration?
 
         package var isRepeated: Bool { self.lostCount > 0 }
 
-        /// The newest entry of the log that it goes by.
+        /// The newest log entry on which the turn is based.
         let seen: UInt64
     }
 
-    /// Turns whose outcome isn't known.
+    /// The maximum number of turns whose outcome is pending.
     static let openLimit = 4_096
 
     private let space: String
 
-    /// Rows with the names of nodes that were chosen for actors.
+    /// The key space that holds the nodes explicitly chosen for actors.
     private let placeSpace: String
     private var places: DataPlaces?
     private var ownBuckets: [Bool] = []
 
-    /// Where the actors are that aren't durable; nil where any process passes their letters on.
+    /// The placement of transient actors, or nil if any process may forward their messages.
     private var transients: (types: [ActorType], homes: TransientHomes)?
 
-    /// The newest entry of the log whose changes were looked at.
+    /// The newest log entry whose changes have been processed.
     private var seen: UInt64 = 0
 
-    /// Mailboxes with letters that nobody works on, each once.
+    /// The non-empty mailboxes that have no turn in progress, without duplicates.
     private var waiting = Deque<DataKey>()
     private var isWaiting: Set<DataKey> = []
 
-    /// Mailboxes whose turn isn't over.
+    /// The mailboxes that have a turn in progress.
     private var busy: Set<DataKey> = []
 
-    /// Those of them whose outcome is known, with the entry that this process must have seen before the next turn.
+    /// The busy mailboxes whose outcome is known, each with the entry that this process must see before the next turn.
     private var settling: [(mailbox: DataKey, index: UInt64)] = []
 
-    /// Mailboxes whose last turn was in vain, with ``Turn/lostCount`` and ``Turn/lostSince``.
+    /// The mailboxes whose last turn conflicted, with their ``Turn/lostCount`` and ``Turn/lostSince``.
     private var beaten: [DataKey: (count: Int, since: Duration?)] = [:]
 
     package init(program: String) {
@@ -62,22 +63,22 @@ package struct TurnScheduler: Sendable {
         self.placeSpace = ActorAddress.placeSpace(of: program)
     }
 
-    /// Whether nobody has anything to do.
+    /// Whether no actor has work.
     package var isIdle: Bool { self.waiting.isEmpty && self.busy.isEmpty }
 
-    /// Actors that have letters.
+    /// The number of actors that have messages.
     package var activeCount: Int { self.waiting.count + self.busy.count }
 
-    /// Whether there is more than was begun.
+    /// Whether any actor is waiting for a turn to start.
     package var hasWaiting: Bool { !self.waiting.isEmpty }
 
-    /// Letters for actors that aren't durable are taken by the nodes that have them.
+    /// Sets the placement of transient actors, whose messages are taken from the log by the nodes that host them.
     package mutating func use(_ types: [ActorType], _ homes: TransientHomes) {
         self.transients = types.allSatisfy(\.isDurable) ? nil : (types, homes)
         self.places = nil
     }
 
-    /// Looks at what has changed since the last call.
+    /// Processes the store's changes since the last call.
     package mutating func look(at store: DataStore, _ places: DataPlaces) {
         let changes = places == self.places ? store.changes.after(self.seen) : nil
         if self.places != places {
@@ -88,7 +89,7 @@ package struct TurnScheduler: Sendable {
             for change in changes {
                 switch change {
                 case .queue(let key) where key.space == self.space: self.wait(key, store)
-                // An actor moves.
+                // An actor's placement has changed.
                 case .row(let key) where key.space == self.placeSpace:
                     guard let mailbox = DataKey(self.space, key.key), store.hasItems(mailbox) else { continue }
                     self.wait(mailbox, store)
@@ -111,7 +112,9 @@ package struct TurnScheduler: Sendable {
         self.waiting.append(mailbox)
     }
 
-    /// Whether this process runs an actor: it was chosen for it, or nobody was who is up and has its bucket.
+    /// Returns whether this process runs an actor.
+    ///
+    /// It does if it is the actor's chosen node, or if no chosen node is up and it owns the actor's bucket.
     private func isOwn(_ mailbox: DataKey, _ store: DataStore) -> Bool {
         if let (types, homes) = self.transients, let address = ActorAddress(mailbox),
             let actor = TransientID(address, of: address.program, types), let node = homes.node(of: actor, types)
@@ -141,7 +144,9 @@ package struct TurnScheduler: Sendable {
         self.settling.removeLast(self.settling.count - left)
     }
 
-    /// Begins up to `count` turns; to be called right after ``look(at:_:)``.
+    /// Starts up to `count` turns.
+    ///
+    /// Call this immediately after ``look(at:_:)``.
     package mutating func begin(_ count: Int, from store: DataStore) -> [Turn] {
         var turns: [Turn] = []
         while turns.count < count, self.busy.count < Self.openLimit, let mailbox = self.waiting.popFirst() {
@@ -164,12 +169,14 @@ package struct TurnScheduler: Sendable {
         return turns
     }
 
-    /// `outcome`: What the log said; nil where nobody knows.
+    /// Records the end of a turn.
+    ///
+    /// `outcome` is the log's result, or nil if that is unknown.
     package mutating func ended(_ turn: Turn, _ outcome: DataOutcome?, beganAt: Duration? = nil) {
         let index =
             switch outcome {
             case .done(let version, _): version
-            // This process was behind: it looks again when it knows more.
+            // This process had stale data, so it retries after it has seen a newer entry.
             case .conflict, .missing: max(turn.seen + 1, self.seen)
             default: turn.seen
             }

@@ -1,7 +1,7 @@
 internal import DequeModule
 package import WireFormat
 
-/// What a transaction does to a change feed.
+/// An action that a transaction performs on a change feed.
 package enum FeedAction: Hashable, Sendable {
     /// Registers a feed of the map with this space, unless it exists.
     case open(space: String, limitBytes: Int)
@@ -18,7 +18,7 @@ package enum FeedAction: Hashable, Sendable {
 package struct FeedChange: Hashable, Sendable {
     package let key: DataKey
 
-    /// Nil if the entry was removed or has expired.
+    /// The new value, or nil if the entry was removed or has expired.
     package let value: [UInt8]?
 
     var cost: Int { DataStore.cost(self.key, self.value ?? []) }
@@ -41,7 +41,9 @@ struct ChangeFeed: Sendable {
     var changes = Deque<FeedChange>()
     var byteCount = 0
 
-    /// The other half of the quota is left for changes.
+    /// Whether more of the snapshot can be copied.
+    ///
+    /// Half of the quota is reserved for changes.
     var mayCopy: Bool { self.copiedBuckets < DataKey.bucketCount && self.byteCount < self.limitBytes / 2 }
 
     mutating func append(_ change: FeedChange) {
@@ -54,13 +56,17 @@ struct ChangeFeed: Sendable {
 ///
 /// A feed that exceeds a limit is dropped, so a slow or abandoned reader never blocks a writer.
 package struct ChangeFeeds: Sendable {
-    /// In the order in which they were opened.
+    /// The feeds in the order in which they were opened.
     private(set) var all: [ChangeFeed] = []
 
-    /// The feed that was used least recently makes room for one more.
+    /// The maximum number of feeds.
+    ///
+    /// Opening another evicts the least recently used.
     static let countLimit = 256
 
-    /// The largest feed is dropped if all together exceed this.
+    /// The maximum total size of all feeds.
+    ///
+    /// The largest feed is dropped if it is exceeded.
     package static let bytesLimit = 1 << 30
 
     /// The number of changes in one part of a snapshot.
@@ -127,7 +133,7 @@ package struct ChangeFeeds: Sendable {
 
     // MARK: Snapshots
 
-    /// Writes the feeds without their changes, which follow in parts of their own.
+    /// Writes the feeds without their changes, which follow in separate parts.
     func write(to writer: inout MessageWriter) {
         writer.write(self.all) { feed, writer in
             writer.write(feed.id)
@@ -190,7 +196,9 @@ package struct FeedPage: Sendable {
     /// The number of the last change that the feed has.
     package let newest: UInt64
 
-    /// Whether the whole snapshot has been appended, and whether there is room for more of it.
+    /// Whether the whole snapshot has been appended.
+    ///
+    /// `mayCopy` is whether the feed has capacity for more of it.
     package let hasSnapshot: Bool
     package let mayCopy: Bool
 

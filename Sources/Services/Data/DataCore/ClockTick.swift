@@ -17,7 +17,7 @@ package struct ClockReading: Hashable, Sendable {
         self.latest = min(max(latest, self.earliest), Self.range.upperBound)
     }
 
-    /// Makes the reading of a local clock, which is truncated to whole milliseconds.
+    /// Creates a reading from a local clock value, which is truncated to whole milliseconds.
     package init(node: UInt32, clock: Int64) {
         self.init(node: node, earliest: clock, latest: min(clock, Self.range.upperBound) + 1)
     }
@@ -38,13 +38,15 @@ package struct ClockReading: Hashable, Sendable {
 
 /// A tick that carries the clocks of the voters, so that the store can account for time in which it had no leader.
 package struct ClockTick: Hashable, Sendable {
-    /// The version of the last tick; the store ignores this tick if there has been another one since.
+    /// The version of the last tick.
+    ///
+    /// The store ignores this tick if there has been another one since.
     package var previous: UInt64
 
-    /// The time that the leader has measured since that tick; nil if it was not the leader for all of that time.
+    /// The time that the leader has measured since that tick, or nil if it was not the leader for all of that time.
     package var milliseconds: Int64?
 
-    /// Deadlines that were set up to this version start to run.
+    /// The newest version whose deadlines this tick starts.
     package var seen: UInt64
 
     /// The number of voters, including those without a reading.

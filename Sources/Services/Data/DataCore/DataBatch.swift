@@ -1,22 +1,24 @@
 internal import WireFormat
 
-/// Several encoded commands in one entry of the log, each of which counts by itself and has a version of its own.
+/// Several encoded commands in one log entry, each of which commits independently and has its own version.
 ///
-/// An entry costs a call, a place in each log and an answer, however little it says.
+/// Batching matters because every entry, however small, costs a call, a slot in each log and a response.
 package struct DataBatch: Sendable {
     package private(set) var commands: [[UInt8]] = []
     private var byteCount = 0
 
-    /// The clock of the proposer; nil while some member cannot read it.
+    /// The proposer's clock, or nil while some member cannot decode clocks.
     package var clock: ClockReading?
 
-    /// A replica applies an entry without a pause.
+    /// The maximum number of commands, limited because a replica applies an entry without pausing.
     static let commandsLimit = 256
     private static let bytesLimit = 256 << 10
 
     package init() {}
 
-    /// - Returns: False where there is no room for it; the first one always fits.
+    /// Adds a command, or returns false if the batch is full.
+    ///
+    /// The first command always fits.
     package mutating func add(_ command: [UInt8]) -> Bool {
         let fits = self.commands.count < Self.commandsLimit && self.byteCount + command.count <= Self.bytesLimit
         guard fits || self.commands.isEmpty else { return false }
@@ -26,13 +28,13 @@ package struct DataBatch: Sendable {
     }
 
     package var encoded: [UInt8] {
-        // The batch has the latest form among its commands.
+        // The batch uses the newest format among its commands.
         let first = self.clock == nil ? DataCommand.form : DataCommand.clockForm
         let form = self.commands.reduce(first) { max($0, min($1.first ?? 0, DataCommand.newestForm)) }
         return Self.encoding(of: self.commands, form: form, clock: self.clock)
     }
 
-    /// What came of each command, from the answer to the entry.
+    /// Decodes the outcome of each command from the response to the entry.
     package func outcomes(in answer: [UInt8]) -> [DataOutcome] {
         guard let parts = Self.parts(of: answer), parts.count == self.commands.count else {
             return self.commands.map { _ in .unreadable }
@@ -40,7 +42,9 @@ package struct DataBatch: Sendable {
         return parts.map { DataOutcome($0) ?? .unreadable }
     }
 
-    /// Outcomes always have the first form, which every member reads.
+    /// Encodes a batch of commands or outcomes.
+    ///
+    /// Outcomes always use the first format, which every member can read.
     static func encoding(of parts: [[UInt8]], form: UInt8 = DataCommand.form, clock: ClockReading? = nil) -> [UInt8] {
         var writer = MessageWriter(capacity: parts.reduce(27) { $0 + 4 + $1.count })
         writer.write(form)

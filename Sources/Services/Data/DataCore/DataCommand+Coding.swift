@@ -1,16 +1,20 @@
 internal import WireFormat
 internal import ClusterCore
 
-/// Commands and outcomes as bytes, behind the number of their form: another one is another version's.
+/// The binary encoding of commands, which starts with a format number.
+///
+/// An unknown number indicates another version of Weir.
 extension DataCommand {
-    /// What outcomes, snapshots and most commands have: each command has the first form that can say it.
+    /// The first format, used by outcomes, snapshots and most commands.
+    ///
+    /// Each command uses the oldest format that can express it.
     package static let form: UInt8 = 1
     package static let newestForm: UInt8 = 4
 
-    /// The form of change feeds and lease renewals, which no earlier form can express.
+    /// The format for change feeds and lease renewals, which no earlier format can express.
     package static let feedForm: UInt8 = 3
 
-    /// The form of clocks, priorities, named items and skipped versions.
+    /// The format for clocks, priorities, named items and skipped versions.
     package static let clockForm: UInt8 = 4
 
     private var form: UInt8 {
@@ -21,9 +25,11 @@ extension DataCommand {
         }
     }
 
-    /// Returns the nearest equivalent of an encoded command for members that read only an older form, or nil if there is none.
+    /// Returns the nearest equivalent of an encoded command for members that read only an older format, or nil if there
+    /// is none.
     ///
-    /// Transactions lose their priority, versions are not skipped, and in the first form replaced rows lose their deadlines.
+    /// Transactions lose their priority, versions are not skipped, and in the first format replaced rows lose their
+    /// deadlines.
     package static func downgrade(_ command: [UInt8], toForm form: UInt8) -> [UInt8]? {
         guard command.first ?? 0 > form, case .transact(var transaction)? = DataCommand(command) else { return command }
         transaction.priority = nil
@@ -84,7 +90,8 @@ extension DataCommand {
         return writer.bytes
     }
 
-    /// Nil for what isn't a command of this form, or is larger than one may be.
+    /// Decodes a command, or returns nil if the bytes are malformed, have the wrong format number or exceed a size
+    /// limit.
     package init?(_ bytes: [UInt8]) {
         var reader = MessageReader(bytes)
         do throws(MessageError) {
@@ -93,7 +100,7 @@ extension DataCommand {
         } catch {
             return nil
         }
-        // A replica that knows less must stop at it, and not pass over it.
+        // The format number must be exact, so that an older replica stops at the command instead of skipping it.
         guard bytes.first == self.form else { return nil }
     }
 
@@ -291,7 +298,7 @@ extension MessageReader {
         return key
     }
 
-    /// A number of elements of at least a byte each.
+    /// Reads a count of elements, each of which takes at least one byte.
     fileprivate mutating func readSize(limit: Int) throws(MessageError) -> Int {
         let count = Int(try self.read(UInt32.self))
         guard count <= min(limit, self.count) else {

@@ -1,28 +1,36 @@
 package import ClusterCore
 
-/// What an entry of the log asks a ``DataStore`` to do.
+/// A command in the log that a ``DataStore`` applies.
 package enum DataCommand: Hashable, Sendable {
     case transact(DataTransaction)
 
-    /// A client begins to number its requests; whoever asks again with the same `birth` gets the same session.
+    /// Opens a session in which a client numbers its requests.
     ///
-    /// The session ends when it wasn't renewed for so many milliseconds.
+    /// Repeating the command with the same `birth` returns the same session.
+    ///
+    /// The session expires if it is not renewed within `milliseconds`.
     case openSession(birth: IdempotencyKey, milliseconds: Int64)
     case renewSession(SessionID)
     case closeSession(SessionID)
 
-    /// Time has passed, as whoever leads has measured it since the tick at `previous`; nothing if that isn't the last one.
+    /// Advances the store clock by the time that the leader measured since the tick at `previous`, provided that is
+    /// still the last tick.
     ///
-    /// Deadlines of entries up to `seen` begin to run: only of those the leader knows that they are older than its measurement.
+    /// It starts the deadlines of entries up to `seen`, because only those are known to predate the leader's
+    /// measurement.
     case tick(previous: UInt64, milliseconds: Int64, seen: UInt64)
 
-    /// A tick with the clocks of the voters. Since form 4.
+    /// A tick with the clocks of the voters.
+    ///
+    /// Requires format 4.
     case clockTick(ClockTick)
 }
 
-/// Reads and writes that count together, or not at all.
+/// A set of reads and writes that commits atomically.
 package struct DataTransaction: Hashable, Sendable {
-    /// What was read, and must still be so: the version of a row, 0 where there was none.
+    /// A row version that the transaction read and that must still be current.
+    ///
+    /// Version 0 means that the row did not exist.
     package struct Read: Hashable, Sendable {
         package var key: DataKey
         package var version: UInt64
@@ -34,51 +42,68 @@ package struct DataTransaction: Hashable, Sendable {
     }
 
     package enum Operation: Hashable, Sendable {
-        /// `milliseconds`: how long the row stays; nil: until it is removed.
+        /// Sets a row.
+        ///
+        /// `milliseconds` is its time to live, or nil to keep it until it is removed.
         case set(DataKey, [UInt8], milliseconds: Int64?)
-        /// A row gets another value, and keeps its deadline. Since form 2.
+        /// Replaces a row's value and keeps its deadline.
+        ///
+        /// Requires format 2.
         case replace(DataKey, [UInt8])
         case remove(DataKey)
-        /// A row stays for so long from now on; its version doesn't change.
+        /// Resets a row's time to live without changing its version.
         case renew(DataKey, milliseconds: Int64)
-        /// An item comes last in a queue, at once or after a while.
+        /// Appends an item to a queue, immediately or after a delay.
         case append(DataKey, [UInt8], milliseconds: Int64)
-        /// An item is done with. It must be there, and was given out as often as `attempt` says.
+        /// Removes a finished item, which must exist and have been delivered exactly `attempt` times.
         case take(DataKey, number: UInt64, attempt: UInt16)
-        /// Changes nothing: the first item behind a number that nobody holds must be this one; 0: there must be none.
+        /// Asserts that the first unleased item after `after` has this number, or that there is none if `number` is 0.
         case expect(DataKey, after: UInt64, number: UInt64)
-        /// The first item that nobody holds leaves its queue.
+        /// Removes the first unleased item from a queue.
         case dequeue(DataKey)
-        /// The first item that nobody holds is held for so long: the next one who asks gets it again, if nobody takes it before.
+        /// Leases the first unleased item for `milliseconds`.
         ///
-        /// Items that were given out `attemptLimit` times go to the queue `failures` instead.
+        /// The item is redelivered unless it is taken before the lease expires.
+        ///
+        /// Items that have been delivered `attemptLimit` times move to the queue `failures` instead.
         case lease(DataKey, milliseconds: Int64, attemptLimit: UInt16, failures: DataKey)
-        /// A leased item is held for this long from now, unless it has been released or leased again. Since form 3.
+        /// Extends a lease to `milliseconds` from now, unless the item has been released or leased again.
+        ///
+        /// Requires format 3.
         case renewLease(DataKey, number: UInt64, attempt: UInt16, milliseconds: Int64)
-        /// All rows and queues are gone that a space has in some buckets.
+        /// Removes all rows and queues of a space in a range of buckets.
         case clear(space: String, buckets: Range<Int>)
-        /// Acts on the change feed with this identifier. Since form 3.
+        /// Acts on the change feed with this identifier.
+        ///
+        /// Requires format 3.
         case feed(UInt64, FeedAction)
-        /// Removes the items of a queue that have this ``NamedItem`` name, or any name if it is nil. Since form 4.
+        /// Removes the items of a queue that have this ``NamedItem`` name, or any name if it is nil.
+        ///
+        /// Requires format 4.
         case removeNamed(DataKey, name: [UInt8]?)
-        /// Makes the versions of later transactions greater than this one. Since form 4.
+        /// Makes the versions of later transactions greater than this one.
+        ///
+        /// Requires format 4.
         case skipVersions(to: UInt64)
     }
 
-    /// Names the request, so that it takes effect once however often it comes; nil: nobody repeats it.
+    /// The request identifier that makes retries idempotent, or nil if the transaction is never resubmitted.
     package var request: SessionRequest?
     package var reads: [Read]
     package var operations: [Operation]
 
-    /// Nil unless the transaction has lost several conflicts; since form 4.
+    /// The priority, which is nil unless the transaction has lost several conflicts.
+    ///
+    /// Requires format 4.
     package var priority: Priority?
 
     package static let readsLimit = 4_096
 
-    /// Enough for all that one message may make an actor do.
+    /// The maximum number of operations, which is enough for all the effects that one message can have.
     package static let operationsLimit = 32_768
 
-    /// For whoever can divide its work: nothing else is applied meanwhile.
+    /// The number of operations for callers that can split their work, because nothing else is applied during a
+    /// transaction.
     package static let portionLimit = 4_096
 
     package init(request: SessionRequest? = nil, reads: [Read] = [], operations: [Operation]) {
@@ -88,7 +113,7 @@ package struct DataTransaction: Hashable, Sendable {
     }
 }
 
-/// A client of a ``DataStore``: the index of the entry that opened its session.
+/// The identifier of a ``DataStore`` client, which is the index of the entry that opened its session.
 package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: UInt64
 
@@ -97,12 +122,14 @@ package struct SessionID: RawRepresentable, Hashable, Comparable, Sendable {
     package static func < (left: SessionID, right: SessionID) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// A request of a session; a client numbers them from 1.
+/// The identifier of a request within a session.
+///
+/// A client numbers its requests from 1.
 package struct SessionRequest: Hashable, Sendable {
     package var session: SessionID
     package var number: UInt64
 
-    /// The client has the outcomes of all requests before this one.
+    /// The first request whose outcome the client has not received.
     package var firstOpen: UInt64
 
     package init(_ session: SessionID, number: UInt64, firstOpen: UInt64) {
@@ -112,37 +139,40 @@ package struct SessionRequest: Hashable, Sendable {
     }
 }
 
-/// What came of a ``DataCommand``.
+/// The result of a ``DataCommand``.
 package enum DataOutcome: Hashable, Sendable {
-    /// `version`: That of all rows that were set. `items`: For each `dequeue` and `lease` what it gave, nil where there was nothing.
+    /// The transaction committed.
+    ///
+    /// `version` is the version of all rows that it set. `items` has the result of each `dequeue` and `lease`, which is
+    /// nil for an empty queue.
     case done(version: UInt64, items: [QueueItem?])
-    /// This read doesn't hold any more, by its place in the transaction.
+    /// The read at this index in the transaction is no longer current.
     case conflict(read: Int)
-    /// The item of this operation isn't there, or was given to somebody else since.
+    /// The item of the operation at this index does not exist or has since been delivered to another consumer.
     case missing(operation: Int)
-    /// A space, or the store, has as much as it may have.
+    /// A space or the whole store has reached its quota.
     case full
-    /// The session has ended, or never was: nothing was done.
+    /// The session has expired or never existed, so nothing was done.
     case noSession
-    /// The client must take outcomes before it asks for more.
+    /// The client must acknowledge outcomes before it sends more requests.
     case tooManyOpen
     case opened(SessionID)
-    /// Time has moved, by the entry at this index.
+    /// The entry at this index advanced the store clock.
     case ticked(at: UInt64)
-    /// Another tick came before.
+    /// The command is outdated, for example because another tick came first.
     case stale
     case unreadable
     /// Nothing was done, because another transaction has reserved a key. Logs retry it, so their callers never see this.
     case deferred
 }
 
-/// An item of a queue, as somebody gets it.
+/// A queue item as a consumer receives it.
 package struct QueueItem: Hashable, Sendable {
-    /// Grows from item to item of a queue, with gaps.
+    /// The item's number, which increases along the queue with gaps.
     package var number: UInt64
     package var content: [UInt8]
 
-    /// How often it was given out.
+    /// The number of times that the item has been delivered.
     package var attempt: UInt16
 
     package init(number: UInt64, content: [UInt8], attempt: UInt16) {
@@ -151,6 +181,8 @@ package struct QueueItem: Hashable, Sendable {
         self.attempt = attempt
     }
 
-    /// The entry that has put it into its queue: where it was delayed, the tick that has ended that.
+    /// The version that enqueued the item.
+    ///
+    /// For a delayed item, this is the tick that ended the delay.
     package var version: UInt64 { Stamp(rawValue: self.number).index }
 }

@@ -1,15 +1,19 @@
-/// Where the exact data that programs name are.
+/// The keys of the maps, queues and locks that programs name.
 extension DataKey {
-    /// An entry of a map; `key` is a value as ``ValueCodec`` encodes keys.
+    /// Creates the key of a map entry.
+    ///
+    /// `key` must use the key encoding of ``ValueCodec``.
     package init?(map name: String, _ key: some Collection<UInt8>) { self.init(Self.space(ofMap: name), key) }
 
-    /// A queue of a program.
+    /// Creates the key of a program's queue.
     package init?(queue name: String) { self.init(KeySpace.queue.name(of: name), []) }
 
-    /// What was given out too often, and nobody has done.
+    /// Creates the key of the queue for items that have used up their delivery attempts.
     package init?(failuresOf name: String) { self.init(KeySpace.queueFailures.name(of: name), []) }
 
-    /// A lock: there while somebody holds it, with a text that says who.
+    /// Creates the key of a lock.
+    ///
+    /// The row exists while the lock is held, and its value names the holder.
     package init?(lock name: String) { self.init(KeySpace.lock.name(of: name), []) }
 
     package static func space(ofMap name: String) -> String { KeySpace.map.name(of: name) }

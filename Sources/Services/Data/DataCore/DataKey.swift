@@ -1,22 +1,25 @@
-/// Names a row or a queue of the ``DataStore``: what several have in common, such as a map or the actors of a program, and
-/// the key among those.
+/// The key of a row or a queue in the ``DataStore``.
+///
+/// It consists of a space, such as a map or the actors of a program, and a key within that space.
 package struct DataKey: Sendable {
     package static let spaceBytesLimit = 128
     package static let keyBytesLimit = 4 << 10
 
-    /// A key belongs for ever to one of so many buckets.
+    /// The number of buckets.
+    ///
+    /// The bucket of a key never changes.
     package static let bucketCount = 1_024
 
-    /// The length of the space's name, the name, and the key.
+    /// The encoded key, which consists of the length of the space's name, the name, and the key.
     package let bytes: [UInt8]
 
-    /// What ``bytes`` say as well: asked for with every use.
+    /// The name of the space, cached from ``bytes`` because every access needs it.
     package let space: String
 
-    /// Where it belongs.
+    /// The bucket that the key belongs to.
     package let bucket: Int
 
-    /// Nil where the name or the key is too long, or the name is empty.
+    /// Creates a key, or returns nil if the space's name is empty or the name or key is too long.
     package init?(_ space: String, _ key: some Collection<UInt8>) {
         let name = space.utf8
         guard (1...Self.spaceBytesLimit).contains(name.count), key.count <= Self.keyBytesLimit else { return nil }
@@ -30,7 +33,7 @@ package struct DataKey: Sendable {
         self.bucket = Self.bucket(of: self.bytes)
     }
 
-    /// Nil for what isn't ``bytes`` of a key.
+    /// Decodes a key from its ``bytes``, or returns nil if they are invalid.
     package init?(bytes: [UInt8]) {
         guard let count = bytes.first.map(Int.init), (1...Self.spaceBytesLimit).contains(count),
             (count...(count + Self.keyBytesLimit)).contains(bytes.count - 1),
@@ -41,7 +44,7 @@ package struct DataKey: Sendable {
         self.bucket = Self.bucket(of: bytes)
     }
 
-    /// Validating is slow, and names are mostly ASCII.
+    /// Decodes a space's name, with a fast path for ASCII because UTF-8 validation is slow.
     private static func name(in bytes: ArraySlice<UInt8>) -> String? {
         bytes.allSatisfy { $0 < 0x80 }
             ? String(decoding: bytes, as: UTF8.self) : String(validating: bytes, as: UTF8.self)
@@ -51,7 +54,7 @@ package struct DataKey: Sendable {
 
     package var key: ArraySlice<UInt8> { self.bytes[self.keyStart...] }
 
-    /// FNV-1a: the same on every machine, which the standard library's hash isn't.
+    /// Hashes a key with FNV-1a, which gives the same result on every machine, unlike the standard library's hash.
     private static func bucket(of bytes: [UInt8]) -> Int {
         var hash: UInt32 = 2_166_136_261
         for byte in bytes { hash = (hash ^ UInt32(byte)) &* 16_777_619 }

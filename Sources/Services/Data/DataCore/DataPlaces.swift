@@ -1,17 +1,19 @@
 package import CoreTypes
 
-/// Who has the data of a cluster, and shares the work on them.
+/// The nodes that replicate a cluster's data and share the work on it.
 package struct DataPlaces: Hashable, Sendable {
-    /// The process that looks.
+    /// The local replica.
     package let itself: ReplicaID
 
-    /// All that are up, in ascending order; empty where this one has lost touch with the others.
+    /// The replicas that are up, in ascending order, or none if this process is disconnected from the others.
     package let all: [ReplicaID]
 
-    /// What programs call each of them: its number, its address, its labels.
+    /// The replicas by the names that programs use for them, which are numbers, addresses and labels.
     package let names: [String: ReplicaID]
 
-    /// Another one whenever the others have given this process up, and told everybody that it was lost; nil until it is back.
+    /// The incarnation of this process, which changes whenever the other nodes have declared it lost.
+    ///
+    /// It is nil until the process rejoins.
     package var life: UInt64? = 0
 
     package init(itself: ReplicaID, all: [ReplicaID], names: [String: ReplicaID] = [:]) {
@@ -20,23 +22,23 @@ package struct DataPlaces: Hashable, Sendable {
         self.names = names
     }
 
-    /// What a node is called besides its number and address, and others may be too: its host, its labels and their values.
+    /// Returns the names of a node that other nodes may share, which are its host, its labels and their values.
     package static func sharedNames(address: String, labels: [String]) -> [String] {
         let host = address[..<(address.lastIndex(of: ":") ?? address.endIndex)]
         let values = labels.map { $0.drop { $0 != "=" }.dropFirst() }
-        // A number is always that of a node.
+        // A numeric name always refers to a node number.
         return labels + ([host] + values).filter { UInt32($0) == nil }.map { String($0) }
     }
 
-    /// Who is called as a row says; nil where nobody is who is up.
+    /// Returns the replica that a row names, or nil if no replica with that name is up.
     package func named(in row: DataStore.Row) -> ReplicaID? {
         self.names[String(decoding: row.value, as: UTF8.self)].flatMap { self.all.contains($0) ? $0 : nil }
     }
 
-    /// For each bucket whether this process does the work on it.
+    /// Whether this process owns each bucket.
     ///
-    /// Where one comes or goes, only its own buckets change hands. While nodes disagree about who is up, two may work on the same
-    /// thing: the log takes the work of one of them.
+    /// When a node joins or leaves, only its own buckets change owner. While nodes disagree about which nodes are up,
+    /// two may do the same work, and the log accepts the work of only one.
     package var ownBuckets: [Bool] {
         (0..<DataKey.bucketCount).map { self.owner(of: $0) == self.itself }
     }

@@ -1,27 +1,27 @@
 package import WireFormat
 
-/// What a client asks a ``DataStore``, as it is.
+/// A read-only query against the current state of a ``DataStore``.
 package enum DataQuery: Hashable, Sendable {
     /// A row, with its version.
     case row(DataKey)
-    /// Several rows of one moment, in this order.
+    /// A consistent snapshot of several rows, in the order of the keys.
     case these([DataKey])
-    /// Rows of a space whose keys begin so, in an order that only the store knows, behind a key.
+    /// The rows of a space whose keys have a prefix, in an unspecified order, starting after a key.
     case rows(space: String, prefix: [UInt8], after: DataKey?)
-    /// The free items of a queue behind a number.
+    /// The free items of a queue after an item number.
     case items(DataKey, after: UInt64)
-    /// The first of those, as a page.
+    /// The first free item after an item number, as a page.
     case firstItem(DataKey, after: UInt64)
-    /// The queues of a space that have free items, behind a key.
+    /// The queues of a space that have free items, starting after a key.
     case queues(space: String, after: DataKey?)
-    /// How many items a queue has, and the first free one.
+    /// The number of items in a queue, and its first free item.
     case extent(of: DataKey)
-    /// The ``MapChanges`` behind a version, as far as the replica that answers remembers them.
+    /// The ``MapChanges`` after a version, as far as the responding replica has retained them.
     case changes(space: String, after: UInt64)
     /// The ``FeedPage`` of a change feed after a number.
     case feed(UInt64, after: UInt64)
 
-    /// Bytes of a page, all but its last element.
+    /// The maximum size of a page in bytes, not counting its last element.
     package static let pageBytes = 1 << 20
     static let elementsLimit = 4_096
 
@@ -101,21 +101,23 @@ package enum DataQuery: Hashable, Sendable {
         try reader.end()
     }
 
-    /// How many elements a page has.
+    /// Returns whether a page with `count` elements and `bytes` bytes can take another element.
     static func fits(_ count: Int, _ bytes: Int) -> Bool { count < self.elementsLimit && bytes < self.pageBytes }
 }
 
-/// Some of what a ``DataQuery`` is about.
+/// One page of the results of a ``DataQuery``.
 package struct DataPage<Element: Sendable>: Sendable {
     package internal(set) var elements: [Element] = []
 
-    /// Whether there are none behind these.
+    /// Whether this is the last page.
     package internal(set) var isLast = true
 }
 
 extension DataStore {
-    /// The answers are read by ``row(from:)``, ``theseRows(from:)``, ``rows(from:)``, ``items(from:)``, ``queues(from:)`` and
-    /// ``extent(from:)``; empty for what isn't a query.
+    /// Returns the encoded response to a query, or no bytes if the query is malformed.
+    ///
+    /// Decode it with ``row(from:)``, ``theseRows(from:)``, ``rows(from:)``, ``items(from:)``, ``queues(from:)`` or
+    /// ``extent(from:)``.
     package func answer(_ query: [UInt8]) -> [UInt8] {
         var writer = MessageWriter()
         guard let query = try? DataQuery(query) else { return [] }
@@ -159,14 +161,15 @@ extension DataStore {
         return writer.bytes
     }
 
-    /// The rows of a space whose keys begin so, in no certain order.
+    /// Returns the keys of a space's rows that have a prefix, in no particular order.
     package func keys(in space: String, prefix: [UInt8]) -> [DataKey] {
         self.buckets.flatMap { $0.shards[space]?.rows.keys.filter { $0.key.starts(with: prefix) } ?? [] }
     }
 
-    /// Bucket by bucket, in each by key: a page sorts what a bucket has of the space, and no more.
+    /// Returns a page ordered by bucket and then by key, so that only one bucket's share of the space is sorted at a
+    /// time.
     ///
-    /// `bytes`: About what an element takes; nil where it isn't meant.
+    /// `bytes` returns the approximate size of an element, or nil to skip it.
     private func page<Value>(
         of space: String,
         after last: DataKey?,
@@ -191,7 +194,7 @@ extension DataStore {
         return page
     }
 
-    // MARK: Answers
+    // MARK: Responses
 
     package static func row(from answer: [UInt8]) throws(MessageError) -> Row? {
         var reader = MessageReader(answer)

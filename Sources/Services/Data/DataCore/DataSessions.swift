@@ -1,14 +1,14 @@
 internal import ClusterCore
 
-/// What clients have asked for and may ask for again.
+/// The client sessions, which keep the outcomes of requests that may be retried.
 struct DataSessions: Sendable {
     struct Session: Sendable {
         let birth: IdempotencyKey
 
-        /// For so long it stays without being renewed.
+        /// The time after which the session expires unless it is renewed.
         let milliseconds: Int64
 
-        /// The client has all outcomes before this request.
+        /// The first request whose outcome the client has not received.
         var firstOpen: UInt64 = 1
         var outcomes: [UInt64: DataOutcome] = [:]
         var outcomeBytes = 0
@@ -16,7 +16,9 @@ struct DataSessions: Sendable {
 
     static let sessionsLimit = 65_536
 
-    /// Requests whose outcomes a client hasn't confirmed, and what they may take.
+    /// The maximum number of unacknowledged outcomes in a session.
+    ///
+    /// `outcomeBytesLimit` limits their size.
     static let openLimit: UInt64 = 1_024
     static let outcomeBytesLimit = 16 << 20
 
@@ -52,7 +54,8 @@ struct DataSessions: Sendable {
         while case .session(let id) = self.timetable.takeDue(now: now) { _ = self.close(id) }
     }
 
-    /// What a request is answered without being carried out; nil where it is to be.
+    /// Returns the outcome of a request that must not be executed, such as a duplicate, or nil if the request must be
+    /// executed.
     mutating func outcome(of request: SessionRequest) -> DataOutcome? {
         guard self.sessions[request.session] != nil else { return .noSession }
         self.forget(before: request.firstOpen, of: request.session)
@@ -65,7 +68,7 @@ struct DataSessions: Sendable {
 
     private mutating func forget(before number: UInt64, of id: SessionID) {
         guard let first = self.sessions[id]?.firstOpen, number > first else { return }
-        // A client may say any number: what is there bounds the work.
+        // Iterate over the stored outcomes, because a client may send an arbitrarily large number.
         let gone = self.sessions[id]?.outcomes.keys.filter { $0 < number } ?? []
         for request in gone {
             let outcome = self.sessions[id]?.outcomes.removeValue(forKey: request)
@@ -87,7 +90,7 @@ struct DataSessions: Sendable {
 }
 
 extension DataOutcome {
-    /// About what it takes in memory.
+    /// The approximate memory size of the outcome.
     var byteCount: Int {
         guard case .done(_, let items) = self else { return DataStore.overheadBytes }
         return items.reduce(DataStore.overheadBytes) { $0 + ($1?.content.count ?? 0) + DataStore.overheadBytes }

@@ -1,7 +1,7 @@
 package import ClusterCore
 
 extension ServiceKind {
-    /// All data of a cluster that are exact, in one group.
+    /// The cluster's transactional store, which is a single Raft group.
     package static let data = ServiceKind(
         name: "data",
         version: Int(DataCommand.newestForm),

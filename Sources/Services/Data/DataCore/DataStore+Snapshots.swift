@@ -1,12 +1,13 @@
 internal import ClusterCore
 internal import WireFormat
 
-/// The state in parts: first what belongs to no bucket, then the buckets, then the changes of feeds.
+/// The snapshot encoding, whose parts are the state outside the buckets, then the buckets, then the changes of feeds.
 extension DataStore {
     /// The number that all parts with changes of feeds carry.
     private static let feedPart = DataKey.bucketCount + 1
 
-    /// The oldest form that can express the first part, so that older nodes can read it until a later command is applied.
+    /// The oldest format that can express the first part, so that older nodes can read it until a newer command is
+    /// applied.
     private var headForm: UInt8 {
         guard self.clock.isEmpty, self.reservations.isEmpty else { return DataCommand.clockForm }
         return self.feeds.all.isEmpty ? DataCommand.form : DataCommand.feedForm
@@ -72,7 +73,7 @@ extension DataStore {
 }
 
 extension DataStore.Shard {
-    /// What its keys and contents count for.
+    /// The size of the shard's keys and contents, as counted against the quota.
     var bytes: Int {
         let rows = self.rows.reduce(0) { $0 + DataStore.cost($1.key, $1.value.value) }
         return self.queues.reduce(rows) { sum, queue in
@@ -111,7 +112,7 @@ extension DataStore.Bucket {
             let known = self.shards[key.space, default: DataStore.Shard()].queues.updateValue(queue, forKey: key)
             guard known == nil else { throw .invalid("a key", offset: reader.position) }
         }
-        // Those that wait begin in the order in which they were set.
+        // Deadlines that have not started yet must start in the order in which they were set.
         for (place, deadline) in deadlines.sorted(by: { $0.1.stamp < $1.1.stamp }) {
             self.timetable.insert(deadline, at: place)
         }
@@ -214,7 +215,7 @@ extension Timetable.Deadline {
 }
 
 extension MessageReader {
-    /// A key that belongs to this bucket.
+    /// Reads a key, which must belong to the given bucket.
     fileprivate mutating func readKey(in bucket: Int) throws(MessageError) -> DataKey {
         let offset = self.position
         let key = try self.readKey()

@@ -1,39 +1,39 @@
 internal import WireFormat
 
-/// How many items a queue has.
+/// The numbers of items in a queue, by status.
 package struct QueueExtent: Hashable, Sendable {
-    /// Those that the next who ask get.
+    /// The number of items that are available to consumers.
     package var freeCount = 0
 
-    /// Given to somebody until a deadline.
+    /// The number of leased items.
     package var heldCount = 0
 
-    /// Those that come later.
+    /// The number of delayed items.
     package var delayedCount = 0
 
-    /// Nil where none is free.
+    /// The first free item, if any.
     package var first: QueueItem?
 
     package var count: Int { self.freeCount + self.heldCount + self.delayedCount }
 
-    /// The items that are due, which excludes timers that have not fired.
+    /// The number of items that are due, which excludes timers that have not fired.
     package var waitingCount: Int { self.freeCount + self.heldCount }
 
     package init() {}
 }
 
-/// What people want to know of the data, and what a copy of them needs.
+/// The statistics and exports of the store, for reports and backups.
 extension DataStore {
-    /// How much a space has.
+    /// The size of a space.
     package struct SpaceSize: Hashable, Sendable {
         package var rowCount = 0
         package var itemCount = 0
 
-        /// As it counts against the quota.
+        /// The size in bytes, as counted against the quota.
         package var byteCount = 0
     }
 
-    /// A piece of the data that another store can take.
+    /// An exported row or item that another store can import.
     package struct Entry: Hashable, Sendable {
         package enum Kind: Hashable, Sendable {
             case row
@@ -44,7 +44,7 @@ extension DataStore {
         package let key: DataKey
         package let content: [UInt8]
 
-        /// How long a row stays, or until when an item waits; nil where it has no deadline.
+        /// The remaining lifetime of a row or delay of an item, or nil if it has no deadline.
         package let milliseconds: Int64?
 
         package init(_ kind: Kind, _ key: DataKey, _ content: [UInt8], milliseconds: Int64?) {
@@ -54,7 +54,7 @@ extension DataStore {
             self.milliseconds = milliseconds
         }
 
-        /// Has a store take it.
+        /// The operation that imports the entry into a store.
         package var operation: DataTransaction.Operation {
             switch self.kind {
             case .row: .set(self.key, self.content, milliseconds: self.milliseconds)
@@ -63,9 +63,9 @@ extension DataStore {
         }
     }
 
-    /// By space.
+    /// The size of each space.
     ///
-    /// Looks at every bucket, which takes a moment where there is much.
+    /// Computing it scans every bucket, which is slow for a large store.
     package var sizes: [String: SpaceSize] {
         var sizes = self.bytes.mapValues { SpaceSize(byteCount: $0) }
         for (space, shard) in self.buckets.lazy.flatMap(\.shards) {
@@ -79,19 +79,20 @@ extension DataStore {
         self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.extent ?? QueueExtent()
     }
 
-    /// The queues of a space with the numbers of their items, in no certain order.
+    /// Returns the queues of a space with their item counts, in no particular order.
     package func queueSizes(in space: String) -> [(queue: DataKey, count: Int)] {
         self.buckets.flatMap { $0.shards[space]?.queues.map { ($0.key, $0.value.count) } ?? [] }
     }
 
-    /// The queues of a space with their numbers of free, held and delayed items, in no certain order.
+    /// Returns the queues of a space with their counts of free, held and delayed items, in no particular order.
     package func extents(in space: String) -> [(queue: DataKey, extent: QueueExtent)] {
         self.buckets.flatMap { $0.shards[space]?.queues.map { ($0.key, $0.value.extent) } ?? [] }
     }
 
-    /// What a bucket has of one kind, by space and key, and items in their order.
+    /// Exports a bucket's entries of one kind, sorted by space and key, with items in queue order.
     ///
-    /// An item that somebody holds is free in a copy, in its old place: nobody can say there that it is done.
+    /// A leased item is exported as free, in its original position, because its consumer cannot acknowledge it in the
+    /// copy.
     package func entries(_ kind: Entry.Kind, inBucket number: Int, of isWanted: (String) -> Bool) -> [Entry] {
         let bucket = self.buckets[number]
         let shards = bucket.shards.filter { isWanted($0.key) }.sorted { $0.key < $1.key }.map(\.value)

@@ -1,4 +1,4 @@
-/// What a ``DataTransaction`` does.
+/// The execution of a ``DataTransaction``.
 extension DataStore {
     mutating func commit(_ transaction: DataTransaction, at index: UInt64) -> DataOutcome {
         let outcome = self.refusal(of: transaction) ?? self.applyOperations(of: transaction, at: index)
@@ -42,7 +42,7 @@ extension DataStore {
         return .done(version: index, items: items)
     }
 
-    /// Why nothing of a transaction is done; nil where all of it can be.
+    /// Returns the outcome that rejects a transaction, or nil if the whole transaction can be applied.
     private func refusal(of transaction: DataTransaction) -> DataOutcome? {
         if let read = transaction.reads.firstIndex(where: { (self[$0.key]?.version ?? 0) != $0.version }) {
             return .conflict(read: read)
@@ -66,7 +66,7 @@ extension DataStore {
         }
         if !self.reservations.isEmpty, self.reservations.blocks(transaction) { return .deferred }
         let quota = taken.isEmpty ? self.quota : self.quota.withReserve
-        // Far from any limit nobody needs to know what it frees.
+        // Well below the limits, there is no need to compute how much the transaction frees.
         guard self.byteCount + addedBytes > min(quota.spaceBytes, quota.storeBytes) else { return nil }
         return self.exceeds(quota, transaction) ? .full : nil
     }
@@ -132,7 +132,7 @@ extension DataStore {
         return item
     }
 
-    /// Passes over what was given out too often: that goes to `failures`.
+    /// Leases the first free item, moving items that have used up their delivery attempts to `failures`.
     private mutating func lease(
         _ key: DataKey,
         _ milliseconds: Int64,

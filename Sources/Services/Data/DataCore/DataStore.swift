@@ -2,19 +2,18 @@ package import ClusterCore
 package import CoreTypes
 internal import WireFormat
 
-/// All data of a cluster that are exact: rows, queues and the outcomes of requests, in one log.
+/// The cluster's transactional store, which replicates rows, queues and request outcomes through one log.
 ///
-/// A transaction counts as a whole, and may touch everything. Locks are rows that end by themselves, and mailboxes of actors are
-/// queues.
+/// A transaction is atomic and may touch any keys. Locks are rows that expire, and actor mailboxes are queues.
 package struct DataStore: StateMachine {
     package struct Row: Hashable, Sendable {
         package var value: [UInt8]
 
-        /// The index of the command that wrote it.
+        /// The index of the command that wrote the row.
         package var version: UInt64
     }
 
-    /// What a bucket has of one space.
+    /// The rows and queues of one space within a bucket.
     struct Shard: Sendable {
         var rows: [DataKey: Row] = [:]
         var queues: [DataKey: ItemQueue] = [:]
@@ -22,7 +21,7 @@ package struct DataStore: StateMachine {
         var isEmpty: Bool { self.rows.isEmpty && self.queues.isEmpty }
     }
 
-    /// A part of the keys: copied by itself when it changes while a snapshot is being written.
+    /// A partition of the keys, which is copied separately if it changes while a snapshot is being written.
     struct Bucket: Sendable {
         var shards: [String: Shard] = [:]
         var timetable = Timetable()
@@ -30,29 +29,34 @@ package struct DataStore: StateMachine {
 
     package static let valueBytesLimit = 1 << 20
 
-    /// Of a row or an item: actors keep more there than a state or a message.
+    /// The maximum size of a row or an item.
+    ///
+    /// It exceeds `valueBytesLimit` because actors store more than just a state or a message.
     package static let contentBytesLimit = 8 << 20
 
-    /// Keys and contents of a space, and of all, are refused where they would exceed this.
+    /// The size limits for the keys and contents of one space and of the whole store.
     struct Quota: Sendable {
         var spaceBytes = 1 << 30
         var storeBytes = 8 << 30
 
-        /// For transactions that take items: what comes from outside is refused first, so that full mailboxes can be emptied.
+        /// The higher quota for transactions that take items, so that full mailboxes can be drained after external
+        /// writes are refused.
         var withReserve: Quota {
             Quota(spaceBytes: self.spaceBytes + self.spaceBytes / 8, storeBytes: self.storeBytes + self.storeBytes / 8)
         }
     }
 
-    /// What a row or an item costs besides its bytes.
+    /// The size charged for a row or an item in addition to its bytes.
     static let overheadBytes = 64
 
-    /// Deadlines that one tick makes true; the next comes at once where more are due.
+    /// The maximum number of deadlines that one tick applies.
+    ///
+    /// If more are due, the next tick follows immediately.
     static let dueLimit = 10_000
 
     var buckets = Array(repeating: Bucket(), count: DataKey.bucketCount)
 
-    /// Those with deadlines.
+    /// The buckets that have deadlines.
     private(set) var timedBuckets: Set<Int> = []
     var sessions = DataSessions()
     var feeds = ChangeFeeds()
@@ -62,18 +66,20 @@ package struct DataStore: StateMachine {
     /// Whether the entry that is being applied has set a deadline.
     private var hasNewDeadline = false
 
-    /// The same in all replicas.
+    /// The size limits, which must be the same on all replicas.
     var quota = Quota()
 
-    /// The milliseconds that have passed according to the ticks of the log, and the version of the last tick.
+    /// The store clock, in milliseconds accumulated from the ticks in the log.
+    ///
+    /// `lastTick` is the version of the last tick.
     package internal(set) var time: Int64 = 0
     package internal(set) var lastTick: UInt64 = 0
 
-    /// By space.
+    /// The size of each space in bytes.
     package internal(set) var bytes: [String: Int] = [:]
     package internal(set) var byteCount = 0
 
-    /// For whoever follows this replica.
+    /// The recent changes, for observers of this replica.
     package internal(set) var changes = RecentChanges()
     var history = MapHistory()
 
@@ -96,7 +102,9 @@ package struct DataStore: StateMachine {
         return self.perform(command, at: max(entry.rawValue, self.changes.newest + 1)).encoded
     }
 
-    /// `index`: The version of what it changes, greater than all before; batches let it run ahead of the entries of the log.
+    /// Applies a command as version `index`, which must exceed all earlier versions.
+    ///
+    /// Because of batches, versions can run ahead of log indices.
     package mutating func perform(_ command: DataCommand, at index: UInt64) -> DataOutcome {
         self.changes.begin(index)
         switch command {
@@ -133,13 +141,13 @@ package struct DataStore: StateMachine {
     /// The version of the last change of any map.
     package var mapsVersion: UInt64 { self.history.newest }
 
-    /// The first free items of a queue behind a number.
+    /// Returns the first free items of a queue after an item number.
     package func items(of queue: DataKey, after number: UInt64 = 0, limit: Int) -> [QueueItem] {
         guard let queue = self.buckets[queue.bucket].shards[queue.space]?.queues[queue] else { return [] }
         return queue.ready(after: number, limit: limit)
     }
 
-    /// Whether a queue has items that nobody holds.
+    /// Returns whether a queue has free items.
     package func hasItems(_ queue: DataKey) -> Bool {
         self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.ready.isEmpty == false
     }
@@ -148,9 +156,10 @@ package struct DataStore: StateMachine {
         self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.numbers(named: name).isEmpty == false
     }
 
-    /// Whether an item may still be with whoever got it at this attempt: false where others have it, or have done it.
+    /// Returns whether the consumer of this delivery attempt may still hold the item, which is false if it was
+    /// redelivered or finished.
     ///
-    /// A replica that is behind may not know of the attempt yet.
+    /// A lagging replica may not know of the attempt yet.
     package func mayHold(_ number: UInt64, attempt: UInt16, of queue: DataKey) -> Bool {
         guard let known = self.buckets[queue.bucket].shards[queue.space]?.queues[queue]?.attempt(of: number) else {
             return number >> 16 > self.changes.newest
@@ -158,19 +167,19 @@ package struct DataStore: StateMachine {
         return known <= attempt
     }
 
-    /// The queues of a space with items that nobody holds, in no certain order.
+    /// Returns the queues of a space that have free items, in no particular order.
     package func filledQueues(in space: String) -> [DataKey] {
         self.buckets.flatMap { bucket in
             bucket.shards[space]?.queues.compactMap { $1.ready.isEmpty ? nil : $0 } ?? []
         }
     }
 
-    /// Whether a space has items at all, be they free, held or delayed.
+    /// Returns whether a space has any items, whether free, held or delayed.
     package func hasAnyItems(in space: String) -> Bool {
         self.buckets.contains { $0.shards[space]?.queues.isEmpty == false }
     }
 
-    /// Whether items of a space come later by themselves.
+    /// Returns whether a space has delayed items.
     package func hasDelayedItems(in space: String) -> Bool {
         self.timedBuckets.contains { place in
             self.buckets[place].shards[space]?.queues.contains { !$1.delayed.isEmpty } ?? false
@@ -182,14 +191,15 @@ package struct DataStore: StateMachine {
     /// Whether the log contains clocks, which implies that all members can read them.
     package var usesClocks: Bool { !self.clock.isEmpty }
 
-    /// Whether the leader shall say that time has passed, `elapsed` milliseconds since the last tick.
+    /// Returns whether the leader should propose a tick, given that `elapsed` milliseconds have passed since the last
+    /// one.
     package func needsTick(after elapsed: Int64) -> Bool {
         if self.sessions.timetable.needsTick(at: self.time + elapsed) { return true }
         if self.reservations.needsTick(at: self.time + elapsed) { return true }
         return self.timedBuckets.contains { self.buckets[$0].timetable.needsTick(at: self.time + elapsed) }
     }
 
-    /// Whether something ends, or comes, by time alone.
+    /// Whether any expiry or delay is pending.
     package var hasDeadlines: Bool {
         self.timedBuckets.contains { !self.buckets[$0].timetable.isEmpty } || !self.sessions.timetable.isEmpty
             || !self.reservations.isEmpty
@@ -224,7 +234,7 @@ package struct DataStore: StateMachine {
         body(&self.buckets[key.bucket].shards[key.space, default: Shard()])
     }
 
-    /// Gives a part's memory back where nothing is left in it.
+    /// Frees the shard of a key if it is empty.
     mutating func tidy(_ key: DataKey) {
         if self.buckets[key.bucket].shards[key.space]?.isEmpty == true {
             self.buckets[key.bucket].shards[key.space] = nil
@@ -253,7 +263,7 @@ package struct DataStore: StateMachine {
         if !self.feeds.all.isEmpty { self.feeds.record(FeedChange(key: key, value: value)) }
     }
 
-    /// `milliseconds`: Nil where a place has no deadline from now on.
+    /// Sets the deadline of a row or an item, or removes it if `milliseconds` is nil.
     mutating func setDeadline(
         _ milliseconds: Int64?,
         of place: Timetable.Place,

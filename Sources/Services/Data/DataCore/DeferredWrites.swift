@@ -8,10 +8,12 @@ package struct DeferredWrites<Request: Sendable>: Sendable {
 
     private var entries: [Entry] = []
 
-    /// Further transactions fail as overloaded.
+    /// The maximum number of deferred transactions.
+    ///
+    /// Further ones fail as overloaded.
     private static var countLimit: Int { 16_384 }
 
-    /// The local copy of the store may be outdated, so no transaction waits longer between two attempts.
+    /// The maximum wait between two attempts, which is needed because the local copy of the store may be outdated.
     private static var retryMilliseconds: Int64 { 1_000 }
     private static var blindRetryMilliseconds: Int64 { 50 }
 
@@ -19,14 +21,16 @@ package struct DeferredWrites<Request: Sendable>: Sendable {
 
     package var isEmpty: Bool { self.entries.isEmpty }
 
-    /// Returns false if the limit has been reached.
+    /// Adds a deferred request, or returns false if the limit has been reached.
     package mutating func add(_ request: Request, for transaction: DataTransaction, at now: Int64) -> Bool {
         guard self.entries.count < Self.countLimit else { return false }
         self.entries.append(Entry(request: request, transaction: transaction, deferredAt: now))
         return true
     }
 
-    /// Removes the requests that should be submitted again, in their order; `store` is nil if this process has no copy.
+    /// Removes and returns the requests to resubmit, in order.
+    ///
+    /// `store` is nil if this process has no copy.
     package mutating func takeDue(in store: DataStore?, at now: Int64) -> [Request] {
         var due: [Request] = []
         let interval = store == nil ? Self.blindRetryMilliseconds : Self.retryMilliseconds

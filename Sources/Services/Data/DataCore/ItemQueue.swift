@@ -2,38 +2,38 @@ internal import DequeModule
 
 /// The items of one queue, or of an actor's mailbox.
 struct ItemQueue: Sendable {
-    /// Free ones, in the order of their numbers.
+    /// The free items, ordered by number.
     private(set) var ready = Deque<QueueItem>()
 
-    /// Given to somebody until a deadline.
+    /// The leased items, by number.
     private(set) var held: [UInt64: QueueItem] = [:]
 
-    /// Those that come later.
+    /// The delayed items, by number.
     private(set) var delayed: [UInt64: [UInt8]] = [:]
 
-    /// The numbers of the free and delayed items that are a ``NamedItem``, by name; derived from their contents.
+    /// An index from each ``NamedItem`` name to the numbers of its free and delayed items, derived from their contents.
     private var named: [[UInt8]: Set<UInt64>] = [:]
 
     var isEmpty: Bool { self.ready.isEmpty && self.held.isEmpty && self.delayed.isEmpty }
 
-    /// An item that was given out as often as `attempt` says, and to nobody else since.
+    /// Returns an item if it has been delivered exactly `attempt` times.
     func item(_ number: UInt64, attempt: UInt16) -> QueueItem? {
         let item = self.held[number] ?? self.place(of: number).map { self.ready[$0] }
         return item?.attempt == attempt ? item : nil
     }
 
-    /// How often an item was given out; nil where it isn't there.
+    /// Returns the number of times that an item has been delivered, or nil if it does not exist.
     func attempt(of number: UInt64) -> UInt16? {
         (self.held[number] ?? self.place(of: number).map { self.ready[$0] })?.attempt
     }
 
-    /// Where a free item is: mostly in front.
+    /// Returns the index of a free item, which is usually the first.
     private func place(of number: UInt64) -> Int? {
         let place = self.position(from: number)
         return place < self.ready.count && self.ready[place].number == number ? place : nil
     }
 
-    /// How many free items have smaller numbers.
+    /// Returns the count of free items that have smaller numbers.
     private func position(from number: UInt64) -> Int {
         guard let first = self.ready.first, first.number < number else { return 0 }
         var (low, high) = (0, self.ready.count)
@@ -44,20 +44,20 @@ struct ItemQueue: Sendable {
         return low
     }
 
-    /// Free items behind a number, in their order.
+    /// Returns the free items after an item number, in order.
     func ready(after number: UInt64, limit: Int) -> [QueueItem] {
-        // A client may say any number.
+        // A client may send any number, so guard against overflow.
         guard number < .max else { return [] }
         return Array(self.ready[self.position(from: number + 1)...].prefix(limit))
     }
 
-    /// Brings an item of another queue in, at the place of its number.
+    /// Inserts an item, possibly from another queue, at the position given by its number.
     mutating func insert(_ item: QueueItem) {
         self.index(item.content, item.number)
         self.ready.insert(item, at: self.position(from: item.number))
     }
 
-    /// `item`: Its number is larger than all before.
+    /// Appends an item, whose number must be greater than all earlier numbers.
     mutating func append(_ item: QueueItem) {
         self.index(item.content, item.number)
         self.ready.append(item)
@@ -68,7 +68,7 @@ struct ItemQueue: Sendable {
         self.delayed[number] = content
     }
 
-    /// - Returns: Nil where it isn't there.
+    /// Removes and returns a free or held item, or returns nil if it does not exist.
     mutating func remove(_ number: UInt64) -> QueueItem? {
         if let item = self.held.removeValue(forKey: number) { return item }
         return self.unindex(self.place(of: number).map { self.ready.remove(at: $0) })
@@ -78,9 +78,11 @@ struct ItemQueue: Sendable {
 
     mutating func hold(_ item: QueueItem) { self.held[item.number] = item }
 
-    /// What an item does whose time has come: one that was held is free again, in its old place; one that was delayed comes last.
+    /// Frees an item whose deadline has passed.
     ///
-    /// - Returns: Whether there was one.
+    /// A held item returns to its original position, and a delayed item is appended.
+    ///
+    /// - Returns: Whether the item existed.
     mutating func release(_ number: UInt64, as next: UInt64) -> Bool {
         if let item = self.held.removeValue(forKey: number) {
             self.insert(item)

@@ -45,7 +45,7 @@ package enum KeySpace: String, CaseIterable, Sendable {
         .actors, .deadLetters, .actorCopies, .supervisors, .actorPlacements, .failureNotices,
     ]
 
-    /// The name of the space of this kind that belongs to `owner`.
+    /// Returns the name of the space of this kind that belongs to `owner`.
     package func name(of owner: String) -> String { self.rawValue + owner }
 
     package func contains(_ space: String) -> Bool { space.hasPrefix(self.rawValue) }

@@ -1,4 +1,4 @@
-/// Decides when the leader of a log proposes a tick, and what the tick says.
+/// The policy that decides when the leader of a log proposes a tick, and what the tick contains.
 ///
 /// Uncertain time is left out, so a deadline may be late but is never early.
 package struct LedTime: Sendable {
@@ -16,23 +16,23 @@ package struct LedTime: Sendable {
         }
     }
 
-    /// The clock of another voter, which it read between two times of this node.
+    /// A reading of another voter's clock, taken between two local times.
     private struct Sample {
         let clock: Int64
         let askedAt: Int64
         let answeredAt: Int64
     }
 
-    /// The tick of the log after which time was measured, and since when; nil if that is unknown.
+    /// The tick from which time is being measured and its local time, or nil if unknown.
     private var last: (tick: UInt64, at: Int64)?
 
-    /// When the tick was made that is not in the log yet.
+    /// The time at which the pending tick was proposed.
     private var proposedAt: Int64?
 
     private var samples: [UInt32: Sample] = [:]
     private var askedAt: Int64?
 
-    /// When this node last looked at the store as its leader, and since when it has done so without a pause.
+    /// The start of this node's uninterrupted leadership, and the last time that it checked the store as leader.
     private var leading: (since: Int64, lookedAt: Int64)?
     private var hasCaughtUp = false
 
@@ -43,18 +43,19 @@ package struct LedTime: Sendable {
     private static let firstPollMilliseconds: Int64 = 100
     private static let sampleAgeLimit: Int64 = 5_000
 
-    /// A new leader waits this long for the clocks of a majority, and then ticks without them.
+    /// The time for which a new leader waits for the clocks of a majority before it ticks without them.
     private static let clockTimeout: Int64 = 2_000
 
-    /// Requests wait at most this long for overdue deadlines.
+    /// The maximum time for which requests wait until overdue deadlines have been applied.
     private static let catchUpTimeout: Int64 = 3_000
 
-    /// A process that has not looked for this long was suspended, and must catch up again.
+    /// The gap between checks after which the process is assumed to have been suspended and must catch up again.
     private static let pauseLimit: Int64 = 1_000
 
     package init() {}
 
-    /// Whether the leader has applied the deadlines that passed before it became the leader, or while it was suspended.
+    /// Returns whether the leader has applied the deadlines that passed before it became the leader or while it was
+    /// suspended.
     package func isCurrent(at now: Int64) -> Bool {
         guard let leading, now - leading.lookedAt <= Self.pauseLimit else { return false }
         return self.hasCaughtUp || now - leading.since >= Self.catchUpTimeout
@@ -81,7 +82,7 @@ package struct LedTime: Sendable {
         // A pause is treated like an election, so that deadlines which were not started before it lose no time.
         if let last, last.at < since ?? now, voters?.usesClocks == true { self.last = nil }
         let elapsed = self.last.flatMap { $0.tick == store.lastTick ? now - $0.at : nil }
-        // In a busy store the next tick is always due, so it is enough that one has left nothing overdue.
+        // In a busy store the next tick is always due, so it is enough that one tick has left nothing overdue.
         if !self.hasCaughtUp, elapsed != nil, let last, last.at >= since ?? now, !store.needsTick(after: 0) {
             self.hasCaughtUp = true
         }
@@ -92,7 +93,7 @@ package struct LedTime: Sendable {
             let isDue = store.needsTick(after: elapsed) || Self.isSilent(store, for: elapsed)
             tick = isDue ? .tick(previous: store.lastTick, milliseconds: elapsed, seen: store.changes.newest) : nil
         } else if voters != nil {
-            // Its outcome shows whether this replica has applied the whole log, which may contain clocks.
+            // The tick's outcome shows whether this replica has applied the whole log, which may contain clocks.
             tick = .tick(previous: store.lastTick, milliseconds: 0, seen: 0)
         } else {
             self.last = (store.lastTick, now)
@@ -125,7 +126,7 @@ package struct LedTime: Sendable {
         return isDue ? .clockTick(tick) : nil
     }
 
-    /// `outcome` is nil if it is unknown.
+    /// Records the outcome of the proposed tick, which is nil if it is unknown.
     package mutating func ended(_ outcome: DataOutcome?) {
         if let proposedAt, case .ticked(let index) = outcome, self.leading != nil {
             self.last = (index, proposedAt)
@@ -137,7 +138,7 @@ package struct LedTime: Sendable {
 
     // MARK: The clocks of other voters
 
-    /// Whether the leader should now ask the other voters for their clocks.
+    /// Returns whether the leader should now poll the other voters for their clocks.
     package mutating func beginPoll(at now: Int64) -> Bool {
         let interval = self.last == nil ? Self.firstPollMilliseconds : Self.pollMilliseconds
         guard self.leading != nil, self.askedAt.map({ now - $0 >= interval }) ?? true else { return false }
@@ -145,7 +146,7 @@ package struct LedTime: Sendable {
         return true
     }
 
-    /// Records a voter's answer to a poll.
+    /// Records a voter's response to a poll.
     package mutating func record(clock: Int64, of node: UInt32, askedAt: Int64, answeredAt: Int64) {
         guard self.leading != nil, ClockReading.range.contains(clock) else { return }
         self.samples[node] = Sample(clock: clock, askedAt: askedAt, answeredAt: answeredAt)

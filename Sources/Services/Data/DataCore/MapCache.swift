@@ -10,7 +10,7 @@ package struct MapCache: Sendable {
         var value: [UInt8]? { if case .present(let value) = self { value } else { nil } }
     }
 
-    /// Identifies the state in which a key was missed.
+    /// A token that identifies the state of the cache at the time of a miss.
     package struct Ticket: Sendable {
         fileprivate let invalidationCount: UInt64
     }
@@ -28,7 +28,7 @@ package struct MapCache: Sendable {
 
     package init(limitBytes: Int) { self.generationBytes = limitBytes / 2 }
 
-    /// Returns nil if the store must be asked.
+    /// Returns the cached entry, or nil if the store must be queried.
     package mutating func entry(of key: DataKey) -> Entry? {
         if let entry = self.recent[key] { return entry }
         if self.isComplete { return .absent }
@@ -37,10 +37,12 @@ package struct MapCache: Sendable {
         return entry
     }
 
-    /// The ticket must be taken before the store is asked.
+    /// Returns a ticket for ``fill(_:with:_:)``.
+    ///
+    /// Take it before querying the store.
     package func ticket(for key: DataKey) -> Ticket { Ticket(invalidationCount: self.invalidations[key.bucket]) }
 
-    /// Keeps the response of the store, unless the key may have changed while the request was in flight.
+    /// Caches the store's response, unless the key may have changed while the request was in flight.
     package mutating func fill(_ key: DataKey, with entry: Entry, _ ticket: Ticket) {
         guard !self.isComplete, ticket.invalidationCount == self.invalidations[key.bucket] else { return }
         self.insert(entry, for: key)
@@ -53,18 +55,18 @@ package struct MapCache: Sendable {
         if self.isComplete, let value = change.value { self.insert(.present(value), for: change.key) }
     }
 
-    /// Forgets all entries, because changes may have been missed.
+    /// Removes all entries, because changes may have been missed.
     package mutating func removeAll() {
         (self.recent, self.older, self.recentBytes, self.isComplete) = ([:], [:], 0, false)
         for bucket in self.invalidations.indices { self.invalidations[bucket] += 1 }
     }
 
-    /// Whether a whole map of this cost fits.
+    /// Returns whether a whole map of this size fits.
     package func holds(bytes: Int) -> Bool { bytes <= self.generationBytes }
 
     package static func cost(_ key: DataKey, _ entry: Entry) -> Int { DataStore.cost(key, entry.value ?? []) }
 
-    /// Replaces the content by all entries of the map.
+    /// Replaces the contents with all entries of the map.
     package mutating func load(_ rows: [DataKey: [UInt8]]) {
         self.removeAll()
         self.isComplete = true

@@ -1,12 +1,12 @@
 internal import DequeModule
 package import WireFormat
 
-/// What has happened to a map behind a version, for whoever watches it.
+/// The changes of a map after a version, as reported to a watcher.
 package struct MapChanges: Hashable, Sendable {
     package struct Change: Hashable, Sendable {
         package let key: DataKey
 
-        /// Nil where the entry was removed, or has ended.
+        /// The new value, or nil if the entry was removed or has expired.
         package let value: [UInt8]?
         package let version: UInt64
 
@@ -15,10 +15,10 @@ package struct MapChanges: Hashable, Sendable {
         }
     }
 
-    /// In their order, those of a transaction together; nil where some of them are forgotten.
+    /// The changes in order, without splitting a transaction, or nil if some of them are no longer retained.
     package let changes: [Change]?
 
-    /// The version behind which the next ones are.
+    /// The version after which to request the next changes.
     package let through: UInt64
 
     /// Whether the page is full, so that more changes may follow.
@@ -39,7 +39,7 @@ extension MapChanges {
         writer.write(self.through)
     }
 
-    /// Reads the answer to ``DataQuery/changes(space:after:)``.
+    /// Decodes the response to ``DataQuery/changes(space:after:)``.
     package init(from answer: [UInt8]) throws(MessageError) {
         var reader = MessageReader(answer)
         let isKnown = try reader.readFlag()
@@ -54,12 +54,14 @@ extension MapChanges {
     }
 }
 
-/// The newest changes of all maps, with their values: each replica has its own, and snapshots have none.
+/// The most recent changes of all maps, with their values.
+///
+/// Each replica keeps its own history, and snapshots do not include it.
 struct MapHistory: Sendable {
     private var changes = Deque<MapChanges.Change>()
     private var byteCount = 0
 
-    /// All later changes are here.
+    /// The version after which the history is complete.
     private var completeAfter: UInt64
 
     static let bytesLimit = 8 << 20
@@ -78,7 +80,9 @@ struct MapHistory: Sendable {
         }
     }
 
-    /// A page of them; `newest`: the version of the store.
+    /// Returns a page of a map's changes after `version`.
+    ///
+    /// `newest` is the store's current version.
     func changes(in space: String, after version: UInt64, newest: UInt64) -> MapChanges {
         guard version >= self.completeAfter else { return MapChanges(changes: nil, through: newest) }
         let start = self.changes.lastIndex { $0.version <= version }.map { $0 + 1 } ?? 0

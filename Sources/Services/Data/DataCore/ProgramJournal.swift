@@ -1,60 +1,70 @@
 internal import WireFormat
 
-/// Makes what the top level of a program does count once: where an answer is lost, and where another node runs the program again.
+/// A journal that makes the effects of a program's top level happen exactly once, even if a response is lost or another
+/// node reruns the program.
 ///
-/// Each transaction checks and writes a row, the head: a second copy finds another version, and so does a run whose place another
-/// one has taken. For a job it also adds a page of notes to a queue, from which the next run learns what this one was told.
+/// Each transaction checks and updates a head row. A duplicate of the transaction finds a different version, and so
+/// does a run that has been superseded. For a job, the transaction also appends a page of journal entries to a queue,
+/// from which the next run replays the results that this run received.
 ///
 /// ## Order of calls
-/// A job begins with ``claim(_:)``. Then one ``transaction(_:noting:)`` at a time, and ``committed(as:)`` where it counts, or
-/// ``resolve(_:)`` where its first read doesn't hold.
+/// A job starts with ``claim(_:)``. It then submits one ``transaction(_:noting:)`` at a time, followed by
+/// ``committed(as:)`` if that commits, or by ``resolve(_:)`` if its first read conflicts.
 package struct ProgramJournal: Sendable {
-    /// What a call was answered, in the program's own encoding.
+    /// A journal entry, which holds the result of a call in the program's own encoding.
     package struct Note: Hashable, Sendable {
         package let content: [UInt8]
 
-        /// Of the transaction that wrote it.
+        /// The version of the transaction that wrote the entry.
         package let version: UInt64
     }
 
-    /// Why a run can't go on.
+    /// The reason why a run cannot continue.
     package enum Obstacle: Error, Hashable, Sendable {
-        /// A later run has the journal, or has ended the job.
+        /// A later run has claimed the journal or has ended the job.
         case superseded
-        /// An earlier run did more than was noted.
+        /// An earlier run did more than the journal recorded.
         case incomplete
     }
 
     private struct Head: Hashable {
         let epoch: UInt64
 
-        /// Tells the transactions of a run apart.
+        /// A number that distinguishes the transactions of a run.
         var serial: UInt64 = 0
         var noteCount: UInt64 = 0
         var noteBytes: UInt64 = 0
         var isComplete = true
     }
 
-    /// Of the head, and of the queue of pages.
+    /// The key of both the head row and the queue of pages.
     package let key: DataKey
     package let isOfJob: Bool
 
-    /// Of the head, as far as this run knows.
+    /// The version of the head row, as last known to this run.
     package private(set) var version: UInt64 = 0
     private var head: Head
     private var proposed: Head
 
-    /// Of all notes; a program that has more goes on without them.
+    /// The maximum total size of the entries.
+    ///
+    /// A program that exceeds it continues without journalling.
     package static let bytesLimit: UInt64 = 64 << 20
 
-    /// The head of a program that isn't a job ends a day after its last transaction; answers are waited for a shorter time.
+    /// The lifetime of the head row after the last transaction of a program that is not a job.
+    ///
+    /// One day exceeds any wait for a reply.
     private static let clientMilliseconds: Int64 = 86_400_000
     private static let spacePrefix = KeySpace.journal.rawValue
 
-    /// `epoch`: Greater for each later run.
+    /// Creates the journal of a job.
+    ///
+    /// `epoch` must increase with each run.
     package init(job: UInt64, epoch: UInt64) { self.init(DataKey(Self.space(of: job), []), isOfJob: true, epoch) }
 
-    /// For a program that nobody runs again; `client` is drawn.
+    /// Creates the journal of a program that is never rerun.
+    ///
+    /// `client` is a random number.
     package init(client: UInt64) { self.init(DataKey(KeySpace.clients.rawValue, "\(client)".utf8), isOfJob: false, 0) }
 
     private init(_ key: DataKey?, isOfJob: Bool, _ epoch: UInt64) {
@@ -65,15 +75,17 @@ package struct ProgramJournal: Sendable {
 
     package static func space(of job: UInt64) -> String { "\(self.spacePrefix)\(job)" }
 
-    /// Nil for a space that isn't a journal.
+    /// Returns the job that owns a journal space, or nil for any other space.
     package static func job(ofSpace space: String) -> UInt64? {
         space.hasPrefix(self.spacePrefix) ? UInt64(space.dropFirst(self.spacePrefix.count)) : nil
     }
 
-    /// Whether another run could go on behind this one.
+    /// Whether entries are still recorded, so that another run could resume from this one.
     package var keepsNotes: Bool { self.isOfJob && self.head.isComplete }
 
-    /// What shuts earlier runs out; `row`: the head as they left it.
+    /// Returns the transaction that fences off earlier runs.
+    ///
+    /// `row` is the head row as they left it.
     package mutating func claim(_ row: DataStore.Row?) throws(Obstacle) -> DataTransaction {
         if let row {
             guard let last = Self.head(in: row), last.epoch <= self.head.epoch else { throw .superseded }
@@ -85,7 +97,9 @@ package struct ProgramJournal: Sendable {
         return self.transaction(DataTransaction(operations: []), noting: [])
     }
 
-    /// `work` with the head as its first read; its operations keep their places.
+    /// Returns `work` with a check of the head row as its first read.
+    ///
+    /// The operations keep their indices.
     package mutating func transaction(_ work: DataTransaction, noting notes: [[UInt8]]) -> DataTransaction {
         var (work, next) = (work, self.head)
         next.serial = self.proposed.serial + 1
@@ -113,20 +127,21 @@ package struct ProgramJournal: Sendable {
 
     package mutating func committed(as version: UInt64) { (self.head, self.version) = (self.proposed, version) }
 
-    /// The head has another version than the transaction said; `row`: as it is now.
+    /// Resolves a conflict on the head row, whose current value is `row`.
     ///
-    /// - Returns: Whether an earlier copy of the transaction counts; otherwise it is to be made anew.
+    /// - Returns: True if an earlier copy of the transaction committed, or false if the transaction must be built
+    ///   again.
     package mutating func resolve(_ row: DataStore.Row?) throws(Obstacle) -> Bool {
         let found = row.flatMap { Self.head(in: $0) }
         guard !self.isOfJob || found?.epoch == self.head.epoch else { throw .superseded }
         self.version = row?.version ?? 0
         if found == self.proposed { self.head = self.proposed }
-        // One that the program gave up on has come after all, and may have ended the notes.
+        // A transaction that the program abandoned has committed after all, and may have ended journalling.
         if found?.isComplete == false { self.head.isComplete = false }
         return found == self.proposed
     }
 
-    /// Adds the notes of a page; they take the place of those of a transaction that the program had given up on.
+    /// Adds the entries of a page, replacing those of any transaction that the program had abandoned.
     package static func read(_ page: QueueItem, into notes: inout [Note]) throws(Obstacle) {
         var reader = MessageReader(page.content)
         guard let first = try? reader.readCount(limit: notes.count),

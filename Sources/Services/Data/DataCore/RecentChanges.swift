@@ -1,11 +1,13 @@
 internal import DequeModule
 
-/// What changed last in a store, for whoever follows it: each replica has its own, and snapshots have none.
+/// The keys that changed most recently in a store, for its observers.
+///
+/// Each replica keeps its own list, and snapshots do not include it.
 package struct RecentChanges: Sendable {
     package enum Change: Hashable, Sendable {
-        /// A row was written or removed, or has ended.
+        /// A row was written or removed, or has expired.
         case row(DataKey)
-        /// A queue got an item that nobody holds.
+        /// A queue gained a free item.
         case queue(DataKey)
     }
 
@@ -14,18 +16,22 @@ package struct RecentChanges: Sendable {
         let change: Change
     }
 
-    /// Whoever is further behind looks at everything.
+    /// The maximum number of retained changes.
+    ///
+    /// An observer that lags further behind must rescan the store.
     static let limit = 65_536
 
     private var entries = Deque<Entry>()
 
-    /// All changes by later entries are here.
+    /// The index after which the list is complete.
     private var completeAfter: UInt64
 
-    /// The index of the last command that the store has; 0 where it has none.
+    /// The index of the last command that the store has applied, or 0 if there is none.
     package private(set) var newest: UInt64
 
-    /// `newest`: What a snapshot has.
+    /// Creates an empty list.
+    ///
+    /// `newest` is the last index in the snapshot that the store starts from.
     init(after newest: UInt64 = 0) { (self.completeAfter, self.newest) = (newest, newest) }
 
     mutating func begin(_ index: UInt64) {
@@ -38,7 +44,7 @@ package struct RecentChanges: Sendable {
         self.entries.append(Entry(index: self.newest, change: change))
     }
 
-    /// What later entries than this one have changed, in their order; nil where not all of it is known any more.
+    /// Returns the changes after `index` in order, or nil if some of them are no longer retained.
     package func after(_ index: UInt64) -> [Change]? {
         guard (self.completeAfter...self.newest).contains(index) else { return nil }
         var (low, high) = (0, self.entries.count)

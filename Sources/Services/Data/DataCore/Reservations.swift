@@ -1,15 +1,18 @@
 internal import WireFormat
 
 extension DataTransaction {
-    /// The request of a transaction that keeps losing conflicts: if it loses again, the store reserves what it has read.
+    /// A request for priority by a transaction that keeps losing conflicts.
+    ///
+    /// If it loses again, the store reserves what it has read.
     package struct Priority: Hashable, Sendable {
-        /// Identifies the transaction across its attempts.
+        /// A number that identifies the transaction across its attempts.
         package let owner: UInt64
 
-        /// How long the reservation lasts if no further attempt arrives.
+        /// The duration of the reservation if no further attempt arrives.
         package let milliseconds: Int64
 
-        /// A transaction asks for priority in its second or a later attempt, once it has been trying for this long.
+        /// The time for which a transaction must have been trying before it requests priority in its second or a later
+        /// attempt.
         private static let patienceMilliseconds: (second: Int64, later: Int64) = (1_000, 100)
         private static let marginMilliseconds: Int64 = 250
         static let millisecondsLimit: Int64 = 30_000
@@ -20,7 +23,7 @@ extension DataTransaction {
         package init?(owner: UInt64, attempt: Int, elapsedMilliseconds: Int64) {
             let patience = attempt == 2 ? Self.patienceMilliseconds.second : Self.patienceMilliseconds.later
             guard attempt >= 2, elapsedMilliseconds >= patience else { return nil }
-            // A single earlier attempt says less about the next one than several do.
+            // A single earlier attempt predicts the next one less well than several do.
             let estimate = min(elapsedMilliseconds, Self.millisecondsLimit) * (attempt == 2 ? 2 : 1)
             self.owner = owner
             self.milliseconds = min(estimate + Self.marginMilliseconds, Self.millisecondsLimit)
@@ -37,13 +40,13 @@ extension DataTransaction {
         }
     }
 
-    /// The entries of maps and the queues that the transaction has read.
+    /// The map entries and queues that the transaction has read.
     fileprivate var reservableKeys: [DataKey] {
         let queues = self.operations.compactMap { if case .expect(let key, _, _) = $0 { key } else { nil } }
         return (self.reads.map(\.key) + queues).filter(\.isReservable)
     }
 
-    /// Whether it was refused because another transaction had changed an entry of a map, or a queue.
+    /// Returns whether the transaction was rejected because another one had changed a map entry or a queue.
     fileprivate func isOvertaken(_ outcome: DataOutcome) -> Bool {
         switch outcome {
         case .conflict(let read): self.reads[read].key.isReservable
@@ -64,19 +67,21 @@ struct Reservations: Sendable {
         /// The version of the last attempt.
         var version: UInt64
 
-        /// The time at which it expires; nil until a tick has seen that version.
+        /// The time at which the reservation expires, or nil until a tick has seen its version.
         var end: Int64?
     }
 
-    /// The oldest is first.
+    /// The reservations, oldest first.
     private var all: [Reservation] = []
 
-    /// Further transactions retry without a reservation until one is released.
+    /// The maximum number of reservations.
+    ///
+    /// Further transactions retry without one until one is released.
     private static let countLimit = 32
 
     var isEmpty: Bool { self.all.isEmpty }
 
-    /// Whether the transaction would change a key that an older reservation protects.
+    /// Returns whether the transaction would change a key that an older reservation protects.
     func blocks(_ transaction: DataTransaction) -> Bool {
         let older = self.all.prefix { $0.priority.owner != transaction.priority?.owner }
         guard !older.isEmpty else { return false }
@@ -86,7 +91,7 @@ struct Reservations: Sendable {
         }
     }
 
-    /// Makes, renews or releases the reservation of a transaction after an attempt.
+    /// Creates, renews or releases the reservation of a transaction after an attempt.
     mutating func update(for transaction: DataTransaction, after outcome: DataOutcome, at version: UInt64) {
         guard let priority = transaction.priority, outcome != .deferred else { return }
         let place = self.all.firstIndex { $0.priority.owner == priority.owner }
@@ -135,14 +140,16 @@ extension Reservations {
 }
 
 extension DataKey {
-    /// The rows that guard against duplicates, such as journals and the states of actors, are never reserved.
+    /// Whether the key can be reserved.
+    ///
+    /// Rows that guard against duplicates, such as journals and actor states, cannot.
     fileprivate var isReservable: Bool {
         self.isOfMap || KeySpace.queue.contains(self.space) || KeySpace.queueFailures.contains(self.space)
     }
 }
 
 extension DataTransaction.Operation {
-    /// The row whose version it changes, or the queue whose order it changes or checks.
+    /// The row whose version the operation changes, or the queue whose order it changes or checks.
     fileprivate var key: DataKey? {
         switch self {
         case .set(let key, _, _), .replace(let key, _), .remove(let key), .append(let key, _, _), .take(let key, _, _),

@@ -1,11 +1,13 @@
 internal import WireFormat
 
-/// The row that records how much of a job's output the store has taken, and which run may add to it.
+/// The row that records how much of a job's output has been committed to the store, and which run may add to it.
 package struct SinkMarker: Hashable, Sendable {
     /// The random number of the run that opened the marker last.
     var owner: UInt64
 
-    /// The epoch of that run; a run of an earlier epoch cannot take the marker.
+    /// The epoch of that run.
+    ///
+    /// A run of an earlier epoch cannot take the marker.
     var epoch: UInt64
 
     /// The newest checkpoint whose last part has committed, or 0.
@@ -14,7 +16,9 @@ package struct SinkMarker: Hashable, Sendable {
     /// The checkpoint of which only some parts have committed, or 0.
     package internal(set) var partial: Int64 = 0
 
-    /// The number of committed parts of the partial checkpoint, and of the records in them.
+    /// The number of committed parts of the partial checkpoint.
+    ///
+    /// `recordCount` is the number of records in them.
     var partCount: Int64 = 0
     package internal(set) var recordCount: Int64 = 0
 
@@ -58,7 +62,7 @@ package struct SinkPortion: Sendable {
     private var byteCount = 0
     private let recordLimit: Int
 
-    /// A replica applies a transaction without a pause, so a portion ends with the record that reaches this size.
+    /// The size at which a portion ends, limited because a replica applies a transaction without pausing.
     private static let bytesLimit = 512 << 10
 
     package init(recordLimit: Int) { self.recordLimit = recordLimit }
@@ -76,7 +80,7 @@ package struct SinkPortion: Sendable {
     }
 }
 
-/// Decides how one run of a job writes its output to the store exactly once.
+/// The state machine by which one run of a job writes its output to the store exactly once.
 ///
 /// Every transaction is conditional on the version of the marker and advances it. A transaction therefore commits at
 /// most once, however often it is sent, and a run that has lost the marker to another one can commit nothing.

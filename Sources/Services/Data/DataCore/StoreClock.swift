@@ -1,15 +1,18 @@
 internal import WireFormat
 
-/// Relates the time of a ``DataStore`` to the wall clocks of its voters (`docs/decisions/0102-deadlines-use-the-median-clock.md`).
+/// The replicated mapping between the time of a ``DataStore`` and its voters' wall clocks
+/// (`docs/decisions/0102-deadlines-use-the-median-clock.md`).
 ///
-/// It compares each clock only with that clock's earlier readings, so a constant error has no effect. It is replicated state.
+/// Each clock is compared only with its own earlier readings, so a constant error has no effect.
 struct StoreClock: Sendable {
     /// The difference between a node's clock and the time of the store, at the node's last reading.
     private struct Offset: Sendable {
         var earliest: Int64
         var latest: Int64
 
-        /// How far the clock has been set back; a later step forward by as much is a correction, and not elapsed time.
+        /// The amount by which the clock has been set back.
+        ///
+        /// A later step forward by as much is a correction, not elapsed time.
         var setback: Int64 = 0
     }
 
@@ -25,23 +28,28 @@ struct StoreClock: Sendable {
     private var offsets: [UInt32: Offset] = [:]
     private var proposals: [Proposal] = []
 
-    /// Smaller differences are measurement errors, and not steps of a clock.
+    /// The difference below which a deviation is treated as measurement error rather than a clock step.
     private static let toleranceMilliseconds: Int64 = 1_000
 
+    /// The maximum number of recorded proposals.
+    ///
     /// The deadlines of further proposals start at the next tick.
     private static let proposalsLimit = 256
 
-    /// Whether a command of ``DataCommand/clockForm`` has left any state here.
+    /// Whether no command of ``DataCommand/clockForm`` has left any state here.
     var isEmpty: Bool { self.offsets.isEmpty && self.proposals.isEmpty }
 
-    /// Whether a reading fits the offset of its clock at this time; otherwise the clock is new, or has stepped.
+    /// Returns whether a reading matches the offset of its clock at this time.
+    ///
+    /// If not, the clock is new or has stepped.
     func fits(_ reading: ClockReading, at time: Int64) -> Bool {
         guard let offset = self.offsets[reading.node] else { return false }
         return reading.latest - time >= offset.earliest - Self.toleranceMilliseconds
             && reading.earliest - time <= offset.latest + Self.toleranceMilliseconds
     }
 
-    /// Returns the time after a tick: the latest that the leader's measurement or a majority of the clocks confirms.
+    /// Returns the time after a tick, which is the latest that the leader's measurement or a majority of the clocks
+    /// confirms.
     func time(after tick: ClockTick, from time: Int64) -> Int64 {
         let measured = Self.measured(by: tick, from: time)
         let estimates = tick.readings.compactMap { reading in
@@ -92,7 +100,8 @@ struct StoreClock: Sendable {
         }
     }
 
-    /// Keeps the absent clocks from confirming time that this tick has left out, together with one clock that jumps later.
+    /// Prevents absent clocks from later confirming, together with one clock that jumps, the time that this tick has
+    /// left out.
     private mutating func discountAbsentClocks(_ tick: ClockTick, now: Int64) {
         let estimates = tick.readings.compactMap { reading in
             self.offsets[reading.node].map { reading.earliest - $0.latest }

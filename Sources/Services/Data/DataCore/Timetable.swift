@@ -1,9 +1,9 @@
 internal import HeapModule
 
-/// When rows, items and sessions are due, in milliseconds of the time of the ``DataStore``.
+/// The deadlines of rows, items and sessions, in milliseconds of the ``DataStore`` clock.
 ///
-/// A deadline starts at the first tick whose leader knew of it, so it is never early. If the leader was lost before that tick, it
-/// starts at the time of its proposal.
+/// A deadline starts at the first tick whose leader knew of it, so it is never early. If the leader was lost before
+/// that tick, it starts at the time of its proposal.
 struct Timetable: Sendable {
     enum Place: Hashable, Sendable {
         case row(DataKey)
@@ -12,10 +12,11 @@ struct Timetable: Sendable {
     }
 
     struct Deadline: Hashable, Comparable, Sendable {
-        /// The length of the wait before it runs, then the time at which it is over.
+        /// The duration before the deadline has started, and the expiry time afterwards.
         var milliseconds: Int64
 
-        /// Tells deadlines of a place apart, and orders those of a moment: grows with the log.
+        /// The log position that set the deadline, which distinguishes deadlines of the same target and orders
+        /// simultaneous ones.
         var stamp: Stamp
         var isRunning = false
 
@@ -34,28 +35,30 @@ struct Timetable: Sendable {
 
     private var deadlines: [Place: Deadline] = [:]
 
-    /// In the order of their stamps; those that were replaced are passed over.
+    /// The deadlines that have not started, in stamp order.
+    ///
+    /// Replaced entries are skipped.
     private var waiting: [Entry] = []
     private var running = Heap<Entry>()
 
-    /// More entries without a meaning than this are cleared away when they are as many as the others.
+    /// The number by which obsolete entries may outnumber current ones before they are purged.
     private static let surplusLimit = 64
 
-    /// The longest wait: a century.
+    /// The longest duration, which is a century.
     static let longest: Int64 = 100 * 366 * 86_400_000
 
-    /// No time of a store is later: whatever waits from then on can still be added to it.
+    /// The upper bound of the store clock, low enough that adding any duration cannot overflow.
     static let end = Int64.max / 4
 
     var isEmpty: Bool { self.deadlines.isEmpty }
     var hasWaiting: Bool { !self.waiting.isEmpty }
 
-    /// The time at which something may be due; nil where nothing runs.
+    /// The earliest time at which a deadline may be due, or nil if none is running.
     var next: Int64? { self.running.min?.deadline.milliseconds }
 
     subscript(place: Place) -> Deadline? { self.deadlines[place] }
 
-    /// Something is due so much later; what was said of it before doesn't count any more.
+    /// Sets a deadline `milliseconds` ahead, replacing any earlier deadline of the same target.
     mutating func set(_ place: Place, after milliseconds: Int64, stamp: Stamp) {
         self.insert(Deadline(milliseconds: min(max(milliseconds, 0), Self.longest), stamp: stamp), at: place)
     }
@@ -69,7 +72,9 @@ struct Timetable: Sendable {
 
     mutating func remove(_ place: Place) { self.deadlines[place] = nil }
 
-    /// Starts the deadlines that were set up to this index: now, unless `earlier` has their start.
+    /// Starts the deadlines that were set up to this index.
+    ///
+    /// They start at `now` unless `earlier` gives their start time.
     mutating func start(through index: UInt64, now: Int64, earlier: [StoreClock.Start] = []) {
         let count = self.waiting.firstIndex { $0.deadline.stamp.index > index } ?? self.waiting.count
         for entry in self.waiting[..<count] where self.deadlines[entry.place] == entry.deadline {
@@ -85,7 +90,7 @@ struct Timetable: Sendable {
         self.waiting.removeFirst(count)
     }
 
-    /// Takes the next that is due out; nil where none is.
+    /// Removes and returns the next target that is due, if any.
     mutating func takeDue(now: Int64) -> Place? {
         while let entry = self.running.min, entry.deadline.milliseconds <= now {
             self.running.removeMin()
@@ -103,14 +108,14 @@ struct Timetable: Sendable {
     }
 }
 
-/// A place in the log, and among the changes of one entry: no two changes have the same.
+/// A unique position of a change, made of a log index and the change's number within that entry.
 struct Stamp: RawRepresentable, Hashable, Comparable, Sendable {
     let rawValue: UInt64
 
-    /// Changes of one entry: those of a transaction, and what a tick makes due.
+    /// The maximum number of changes in one entry, whether from a transaction or from the deadlines of a tick.
     static let changesLimit = 1 << 16
 
-    /// Half of what the remaining bits hold.
+    /// The maximum index, which is half of what the remaining bits can hold.
     static let indexLimit = 1 << 47
 
     init(rawValue: UInt64) { self.rawValue = rawValue }

@@ -1,13 +1,13 @@
 internal import DequeModule
 
-/// What a program has done without waiting for the log, in portions that are a transaction each.
+/// The writes that a program has issued without waiting for the log, grouped into portions of one transaction each.
 package struct WriteBacklog: Sendable {
     package struct Portion: Sendable {
         package private(set) var operations: [DataTransaction.Operation] = []
         package private(set) var notes: [[UInt8]] = []
         private var byteCount = 0
 
-        /// Whether it is written by itself; otherwise it goes with the next transaction.
+        /// Whether the portion is written on its own rather than with the next transaction.
         fileprivate var isDue = false
 
         private static let bytesLimit = 256 << 10
@@ -32,17 +32,19 @@ package struct WriteBacklog: Sendable {
 
     package init() {}
 
-    /// Whether the program has to wait.
+    /// Whether the program must wait before it adds more.
     package var isFull: Bool { self.portions.count >= Self.portionsLimit }
     package var hasDue: Bool { self.portions.first?.isDue == true }
 
-    /// Adds what counts together; `isUrgent`: somebody may wait for it.
+    /// Adds operations that must commit atomically.
+    ///
+    /// Pass `isUrgent` if another party may be waiting for them.
     package mutating func add(_ operations: [DataTransaction.Operation], noting notes: [[UInt8]], isUrgent: Bool) {
         if self.portions.last?.isFull != false { self.portions.append(Portion()) }
         self.portions[self.portions.count - 1].add(operations, notes, isUrgent: isUrgent)
     }
 
-    /// Makes everything due.
+    /// Marks all portions as due.
     package mutating func hurry() { if !self.portions.isEmpty { self.portions[self.portions.count - 1].isDue = true } }
 
     package var first: Portion? { self.portions.first }
@@ -51,7 +53,7 @@ package struct WriteBacklog: Sendable {
 }
 
 extension DataTransaction.Operation {
-    /// What it adds to a store.
+    /// The number of bytes that the operation adds to a store.
     package var byteCount: Int {
         switch self {
         case .set(let key, let content, _), .replace(let key, let content), .append(let key, let content, _):

@@ -6,9 +6,9 @@ internal import Environment
 internal import Synchronization
 internal import WireFormat
 
-/// The exact data of a cluster, as one of its nodes has them.
+/// A node's access to the cluster's transactional store.
 ///
-/// Isolation: any thread; followers are called on the node's event loop.
+/// Isolation: any thread. Followers are called on the node's event loop.
 package final class ClusterDataLog: DataLog, NodeService {
     private struct State {
         var followers: [any DataFollower] = []
@@ -16,18 +16,18 @@ package final class ClusterDataLog: DataLog, NodeService {
         var deferred = DeferredWrites<Proposed>()
         var isStopped = false
 
-        /// Whether this node has lost touch with whoever leads.
+        /// Whether this node has lost contact with the leader.
         var isCutOff = false
 
-        /// What the nodes are called.
+        /// The nodes by name.
         var names: [String: ReplicaID] = [:]
 
-        /// Whether followers are about to look.
+        /// Whether a notification of the followers is already scheduled.
         var isShowing = false
         var figures: Figures?
     }
 
-    /// What this node's copy has.
+    /// The metrics of this node's replica.
     private struct Figures {
         let byteCount: Int
         let spaceCount: Int
@@ -38,7 +38,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         let command: [UInt8]
         let give: @Sendable (Result<DataOutcome, ClusterError>) -> Void
 
-        /// Refuses the request and returns nil if an older form cannot express it.
+        /// Returns the request in an older format, or refuses it and returns nil if that format cannot express it.
         func downgraded(toForm form: UInt8) -> Proposed? {
             if let command = DataCommand.downgrade(self.command, toForm: form) {
                 return Proposed(command: command, give: self.give)
@@ -54,10 +54,14 @@ package final class ClusterDataLog: DataLog, NodeService {
     private let node: ClusterNode
     private let state = Mutex(State())
 
-    /// What has come since the event loop looked; each caller bounds what it has under way.
+    /// The requests that arrived since the event loop last collected them.
+    ///
+    /// Each caller bounds its own requests in flight.
     private let round = Mutex<[Proposed]>([])
 
-    /// The node must have been started.
+    /// Creates the log.
+    ///
+    /// The node must already have been started.
     package init(_ node: ClusterNode) {
         self.node = node
         node.post { $0.attach(self, observing: .data, receiving: nil) }
@@ -66,11 +70,11 @@ package final class ClusterDataLog: DataLog, NodeService {
     // MARK: Data log
 
     package func commit(_ requests: [DataRequest]) {
-        // On the caller's thread: the event loop has enough to do.
+        // Encode on the caller's thread to keep load off the event loop.
         self.add(requests.map { Proposed(command: DataCommand.transact($0.transaction).encoded, give: $0.give) })
     }
 
-    /// The same for one ``DataCommand``.
+    /// Commits one encoded ``DataCommand``.
     package func commit(
         encoded command: [UInt8],
         _ give: @escaping @Sendable (Result<DataOutcome, ClusterError>) -> Void
@@ -108,13 +112,15 @@ package final class ClusterDataLog: DataLog, NodeService {
         "can't use named timers while a node runs an older version: upgrade all nodes"
     )
 
-    /// The newest form of commands that all members read; a node that is alone need not wait for its directory to say so.
+    /// Returns the newest command format that all members can read.
+    ///
+    /// A standalone node need not wait for its directory to confirm it.
     private static func form(on node: isolated ClusterNode) -> UInt8 {
         guard !node.configuration.isAlone else { return DataCommand.newestForm }
         return max(DataCommand.form, UInt8(clamping: node.version(of: .data)))
     }
 
-    /// In as few entries as hold them.
+    /// Proposes the requests in as few log entries as possible.
     private func propose(_ round: [Proposed], _ node: isolated ClusterNode) {
         let form = Self.form(on: node)
         var left = form >= DataCommand.newestForm ? round[...] : round.compactMap { $0.downgraded(toForm: form) }[...]
@@ -147,7 +153,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         if !isKept { request.give(.failure(.overloaded)) }
     }
 
-    /// Submits the deferred transactions again whose reservations have ended.
+    /// Resubmits the deferred transactions that are no longer blocked by a reservation.
     private func retryDeferred(in store: DataStore?) {
         let due = self.state.withLock {
             $0.deferred.isEmpty ? [] : $0.deferred.takeDue(in: store, at: self.milliseconds)
@@ -163,7 +169,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         for request in waiting { request.give(.failure(.unavailable(group: Self.group))) }
     }
 
-    /// Outcomes come together: those of a round are followed by one look.
+    /// Schedules one notification of the followers for all outcomes of a round.
     private func showSoon() {
         let isFirst = self.state.withLock { state in
             defer { state.isShowing = true }
@@ -184,8 +190,7 @@ package final class ClusterDataLog: DataLog, NodeService {
             guard node.directory.groups[Self.group] == nil else {
                 return node.call(.query(query.encoded), group: Self.group, give)
             }
-            // A node that has just begun doesn't know yet what there is.
-            // tidy:allow bridges from the event loop
+            // A node that has just started does not know yet which groups exist. tidy:allow bridges from the event loop
             Task {
                 do throws(ClusterError) {
                     guard try await node.hasGroup(Self.group) else {
@@ -216,13 +221,13 @@ package final class ClusterDataLog: DataLog, NodeService {
 
     // MARK: Requests to all nodes
 
-    /// For a node's answer: it may look at a million actors first.
+    /// The timeout for a node's response, which may require scanning a million actors.
     private static let answerMilliseconds: Int64 = 5_000
 
     package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         // tidy:allow bridges to the event loop
         Task { [node] in
-            // An older node would take the question for one about jobs.
+            // An older node would misread this as a request about jobs.
             guard await node.version(of: .data) > 0 else { return give(.success([])) }
             let present = await node.members.filter(\.isPresent).map(\.id)
             let answers = await node.ask(question, of: present, .data, milliseconds: Self.answerMilliseconds)
@@ -244,7 +249,7 @@ package final class ClusterDataLog: DataLog, NodeService {
     package func changed(_ members: [ClusterMember]) {
         var names: [String: ReplicaID] = [:]
         for member in members {
-            // Of several with one label the first has it; numbers and addresses are each node's own.
+            // A shared label refers to the first node that has it. Numbers and addresses are unique.
             for name in DataPlaces.sharedNames(address: member.address, labels: member.labels.texts) {
                 names[name] = names[name] ?? member.id
             }
@@ -271,7 +276,9 @@ package final class ClusterDataLog: DataLog, NodeService {
 
     // MARK: Time
 
-    /// The question for a node's clock; no survey of actors is a single byte.
+    /// The request for a node's clock.
+    ///
+    /// It cannot be mistaken for an actor survey, which is never a single byte.
     private static let clockQuestion: [UInt8] = [0xFE]
     private static let clockTimeoutMilliseconds: Int64 = 2_000
 
@@ -279,7 +286,7 @@ package final class ClusterDataLog: DataLog, NodeService {
         ClockReading(node: node.id.node, clock: node.configuration.clock.millisecondsSince1970)
     }
 
-    /// Answers the leader's question for this node's clock, and returns nil for any other question.
+    /// Returns the response to the leader's request for this node's clock, or nil for any other request.
     package func clock(for question: [UInt8]) -> [UInt8]? {
         guard question == Self.clockQuestion else { return nil }
         var writer = MessageWriter()
@@ -287,7 +294,9 @@ package final class ClusterDataLog: DataLog, NodeService {
         return writer.bytes
     }
 
-    /// A new leader serves no request until it has applied the deadlines that passed in the meantime.
+    /// Returns whether to serve a request.
+    ///
+    /// A new leader serves none until it has applied the deadlines that passed in the meantime.
     package func admits(_ request: GroupRequest, at now: Int64) -> Bool {
         if self.state.withLock({ $0.time.isCurrent(at: now) }) { return true }
         guard case .command(let bytes) = request else { return false }

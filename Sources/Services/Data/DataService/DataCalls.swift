@@ -3,7 +3,8 @@ package import DataCore
 package import FluentSyntax
 internal import Platform
 
-/// Asks for exact data, and has them changed, for the thread of a program: what fails for now is tried again for a while.
+/// Blocking reads and writes of the transactional store for a program's thread, with retries of transient errors until
+/// a timeout.
 package struct DataCalls {
     package let log: any DataLog
     package let timeoutMilliseconds: Int64
@@ -15,7 +16,7 @@ package struct DataCalls {
 
     private static let pauseMilliseconds: Int64 = 50
 
-    /// A year: for what waits as long as the program is wanted.
+    /// A timeout of one year, for calls that wait as long as the program runs.
     package static let unlimited: Int64 = 366 * 86_400_000
 
     package init(
@@ -44,7 +45,7 @@ package struct DataCalls {
             + "before you write again; a longer :timeout, and all nodes in --server, outlast the loss of one"
     )
 
-    /// Why a transaction that can't conflict wasn't done.
+    /// Returns the error for a rejected transaction that cannot conflict.
     package static func refusal(_ outcome: DataOutcome) -> EvaluationError.Code {
         guard outcome == .full else { return self.unreadable }
         return .host(
@@ -57,7 +58,9 @@ package struct DataCalls {
         try self.read(.row(key)) { try DataStore.row(from: $0) }
     }
 
-    /// The rows of a space whose keys begin so, in no certain order; a page at a time is of one moment.
+    /// Returns the rows of a space whose keys have a prefix, in no particular order.
+    ///
+    /// Each page is a consistent snapshot, but the whole is not.
     package func rows(
         in space: String,
         prefix: [UInt8] = []
@@ -65,7 +68,7 @@ package struct DataCalls {
         try self.pages({ .rows(space: space, prefix: prefix, after: $0?.key) }, { try DataStore.rows(from: $0) })
     }
 
-    /// The queues of a space that have free items.
+    /// Returns the queues of a space that have free items.
     package func queues(in space: String) throws(EvaluationError.Code) -> [DataKey] {
         try self.pages({ .queues(space: space, after: $0) }, { try DataStore.queues(from: $0) })
     }
@@ -82,7 +85,7 @@ package struct DataCalls {
         }
     }
 
-    /// The answer to a question.
+    /// Runs a query and decodes its response.
     package func read<Answer>(
         _ query: DataQuery,
         _ read: ([UInt8]) throws -> Answer
@@ -91,23 +94,23 @@ package struct DataCalls {
         do { return try read(answer) } catch { throw Self.unreadable }
     }
 
-    /// Has a transaction carried out; where an answer is lost, it is sent again.
+    /// Commits a transaction, resending it if the response is lost.
     ///
-    /// - Returns: What the last copy came to.
+    /// - Returns: The outcome of the last attempt.
     package func commit(_ transaction: DataTransaction) throws(EvaluationError.Code) -> DataOutcome {
         try self.asking { () throws(ClusterError) in try self.log.commitAndWait(transaction) }
     }
 
-    /// Whether a request that failed with this error is sent again.
+    /// Returns whether a request that failed with this error is retried.
     package func retries(_ error: ClusterError) -> Bool { (error.isTransient || self.retriesAllErrors) && !self.isOver }
 
-    /// Retries `body` after a transient error, so it must be idempotent.
+    /// Calls `body`, which must be idempotent because it is retried after a transient error.
     package func asking<Answer>(_ body: () throws(ClusterError) -> Answer) throws(EvaluationError.Code) -> Answer {
         var isInDoubt = false
         while true {
             if self.isCancelled() { throw .cancelled }
             do throws(ClusterError) { return try body() } catch {
-                // Once it may have been done, no other failure says that it wasn't.
+                // Once an attempt may have committed, no later failure proves that it did not.
                 isInDoubt = isInDoubt || error == .unknownOutcome
                 guard self.retries(error) else {
                     throw isInDoubt ? Self.doubt : .host(message: error.description)

@@ -2,12 +2,12 @@ package import DataCore
 internal import Platform
 internal import Synchronization
 
-/// For threads that may wait briefly.
+/// Reads of the local replica, for threads that may block briefly.
 extension DataLog {
-    /// Reads the copy of the data that this process has, which may be a moment behind.
+    /// Reads this process's replica of the store, which may lag slightly.
     ///
-    /// - Parameter read: Called where nobody changes them meanwhile, so it returns at once, and asks the log nothing.
-    /// - Returns: Nil where this process has no copy.
+    /// - Parameter read: Called while the store cannot change, so it must return immediately and must not call the log.
+    /// - Returns: The result of `read`, or nil if this process has no replica.
     package func look<Value: Sendable>(_ read: @escaping @Sendable (DataStore) -> Value) -> Value? {
         let look = DataLook(read)
         self.show(to: look)
@@ -20,7 +20,7 @@ private final class DataLook<Value: Sendable>: DataFollower {
     private let value = Mutex<Value?>(nil)
     private let wakeup = Wakeup()
 
-    /// Whoever has a copy shows it sooner.
+    /// The time after which the process is assumed to have no replica.
     private static var timeoutMilliseconds: Int64 { 1_000 }
 
     init(_ read: @escaping @Sendable (DataStore) -> Value) { self.read = read }

@@ -3,33 +3,44 @@ package import DataCore
 package import Platform
 internal import Synchronization
 
-/// Where exact data are: in this process, or in the log of a cluster.
+/// Access to the transactional store, which is either in this process or replicated in a cluster.
 ///
 /// Isolation: any thread.
 package protocol DataLog: Sendable {
-    /// Has transactions carried out, each by itself; followers look again after they were given the outcomes.
+    /// Commits each transaction independently.
+    ///
+    /// Followers are notified after the outcomes have been delivered.
     func commit(_ requests: [DataRequest])
 
-    /// Answers from all that was committed before the question; `give` is called as that of a ``DataRequest``.
+    /// Runs a query that sees everything committed before the call.
+    ///
+    /// `give` follows the same rules as in ``DataRequest``.
     func ask(_ query: DataQuery, _ give: @escaping @Sendable (Result<[UInt8], ClusterError>) -> Void)
 
-    /// Asks each node that is up about what it keeps in memory beside the data; `give` gets the answers that came in time.
+    /// Sends a request about in-memory state to every node that is up.
+    ///
+    /// `give` receives the responses that arrive in time.
     func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void)
 
-    /// From now on a follower sees every change, as soon as this process has it.
+    /// Adds a follower, which is notified of every later change as soon as this process applies it.
     func add(_ follower: any DataFollower)
     func remove(_ follower: any DataFollower)
 
-    /// Lets a follower look soon, though nothing may have changed; not where this process has no copy of the data.
+    /// Notifies a follower soon, even if nothing has changed.
+    ///
+    /// Does nothing if this process has no replica.
     func show(to follower: any DataFollower)
 
-    /// Waits until somebody signals that there is news, or for so long; the caller looks, and waits again until it has them.
+    /// Blocks until the wakeup is signalled or `milliseconds` have passed.
+    ///
+    /// The caller then checks its condition and waits again if necessary.
     func wait(for news: Wakeup, milliseconds: Int64)
 
-    /// The same for a caller that gives up after `milliseconds`, and looks sooner: this process may have no copy of the data.
+    /// Blocks for at most `milliseconds`, but may return earlier so that the caller polls, because this process may
+    /// have no replica.
     func wait(for news: Wakeup, atMost milliseconds: Int64)
 
-    /// What those who give up measure their time by.
+    /// The current time of the clock that callers use for timeouts.
     var now: Duration { get }
 }
 
@@ -37,9 +48,9 @@ package protocol DataLog: Sendable {
 package struct DataRequest: Sendable {
     package let transaction: DataTransaction
 
-    /// Is called once with the outcome, on any thread, perhaps before ``DataLog/commit(_:)`` returns.
+    /// The callback that receives the outcome, once, on any thread and possibly before ``DataLog/commit(_:)`` returns.
     ///
-    /// The log waits for it: it returns at once, and asks the log nothing.
+    /// It blocks the log, so it must return immediately and must not call the log.
     package let give: @Sendable (Result<DataOutcome, ClusterError>) -> Void
 
     package init(
@@ -51,15 +62,17 @@ package struct DataRequest: Sendable {
     }
 }
 
-/// Whoever does something when data change.
+/// An observer of changes to the store.
 package protocol DataFollower: AnyObject, Sendable {
-    /// The data are, or may be, other than before; nobody changes them meanwhile, so this returns at once, and asks the log nothing.
+    /// Called when the store has or may have changed.
+    ///
+    /// The store cannot change during the call, so it must return immediately and must not call the log.
     func changed(_ store: DataStore, _ places: DataPlaces)
 }
 
-/// For threads that may wait.
+/// Blocking calls, for threads that may wait.
 extension DataLog {
-    /// From one look to the next where nobody says that something has changed.
+    /// The polling interval in the absence of notifications.
     private static var lookMilliseconds: Int64 { 100 }
 
     package func wait(for news: Wakeup, milliseconds: Int64) { news.wait(milliseconds: milliseconds) }
@@ -70,7 +83,7 @@ extension DataLog {
 
     package var now: Duration { SystemMonotonicClock().now }
 
-    /// Most logs have no nodes.
+    /// Returns no responses, because most logs have no nodes.
     package func askNodes(_ question: [UInt8], _ give: @escaping @Sendable (Result<[[UInt8]], ClusterError>) -> Void) {
         give(.success([]))
     }
@@ -94,7 +107,7 @@ extension DataLog {
     }
 }
 
-/// An outcome on its way to a thread that waits for it.
+/// A result that is handed to a thread that blocks until it arrives.
 final class Awaited<Value: Sendable>: Sendable {
     private let result = Mutex<Result<Value, ClusterError>?>(nil)
     private let wakeup = Wakeup()

@@ -9,12 +9,12 @@ package final class FollowedMap: Sendable {
     private let space: String
     private let cache: Mutex<MapCache>
 
-    /// The version through which changes have been applied; nil if the cache must be loaded.
+    /// The version through which changes have been applied, or nil if the cache must be loaded.
     ///
-    /// It is locked for a whole refresh, so that changes are applied in their order.
+    /// It is locked for a whole refresh, so that changes are applied in order.
     private let version = Mutex<UInt64?>(nil)
 
-    /// Is called after the cache has changed.
+    /// The callback that runs after the cache has changed.
     private let onChange: @Sendable () -> Void
 
     package init(_ client: StoreClient, map: String, limitBytes: Int, onChange: @escaping @Sendable () -> Void) {
@@ -24,7 +24,9 @@ package final class FollowedMap: Sendable {
         self.onChange = onChange
     }
 
-    /// Returns the encoded value of an encoded key; ``refresh()`` must have been called before.
+    /// Returns the encoded value of an encoded key.
+    ///
+    /// Call ``refresh()`` first.
     package func value(of encodedKey: [UInt8]) throws(StoreFailure) -> [UInt8]? {
         // No entry has a longer key.
         guard let key = DataKey(self.space, encodedKey) else { return nil }
@@ -63,7 +65,7 @@ package final class FollowedMap: Sendable {
         try self.client.read(.changes(space: self.space, after: version)) { try MapChanges(from: $0) }
     }
 
-    /// Returns the new version, or nil if the store no longer has all changes.
+    /// Applies the changes after `start` and returns the new version, or nil if the store no longer has all of them.
     private func follow(after start: UInt64) throws(StoreFailure) -> UInt64? {
         var version = start
         while true {

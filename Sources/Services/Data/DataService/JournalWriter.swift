@@ -5,16 +5,16 @@ package import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// Writes to the store in order and exactly once, for a program's top level and for transient actors.
+/// A writer that commits to the store in order and exactly once, for a program's top level and for transient actors.
 ///
 /// Isolation: one thread calls the functions that wait, and any thread may call ``enqueue(_:)``. The writer's own
 /// thread writes the backlog.
 package final class JournalWriter: Sendable {
-    /// What the writer does after the store has refused a write of the backlog permanently.
+    /// The writer's behaviour after the store has permanently refused a write from the backlog.
     package enum RefusalPolicy: Sendable {
-        /// It writes nothing more, and the next call throws the error.
+        /// The writer stops writing, and the next call throws the error.
         case stop
-        /// It reports the loss and continues, because no caller is waiting and later writes are independent.
+        /// The writer reports the loss and continues, because no caller is waiting and later writes are independent.
         case skip
     }
 
@@ -32,7 +32,7 @@ package final class JournalWriter: Sendable {
         var backlog = WriteBacklog()
         var isWriting = false
 
-        /// Why nothing more is written.
+        /// The error that stopped the writer.
         var failure: EvaluationError.Code?
     }
 
@@ -46,7 +46,9 @@ package final class JournalWriter: Sendable {
 
     private static let pauseMilliseconds: Int64 = 100
 
-    /// `journal`: Nil for a log that answers at once, and ends with the program.
+    /// Creates a writer.
+    ///
+    /// `journal` is nil for a log that responds immediately and ends with the program.
     package init(
         _ log: any DataLog,
         journal: ProgramJournal?,
@@ -60,13 +62,15 @@ package final class JournalWriter: Sendable {
         self.thread = journal == nil ? nil : try WorkThread(name: "weir-journal")
     }
 
-    /// What wasn't flushed is lost.
+    /// Stops the writer.
+    ///
+    /// Writes that were not flushed are lost.
     package func close() {
         self.state.withLock { $0.failure = .cancelled }
         self.thread?.close()
     }
 
-    /// A copy of the data that has this version has all that was written.
+    /// The version from which a replica contains everything that has been written.
     package var version: UInt64 { self.state.withLock { $0.journal?.version ?? 0 } }
 
     /// The memory taken by writes that the store has not acknowledged.
@@ -74,7 +78,7 @@ package final class JournalWriter: Sendable {
 
     // MARK: Taking over
 
-    /// Shuts earlier runs of the job out, and reads their notes.
+    /// Fences off earlier runs of the job and reads their journal entries.
     package func takeOver(by calls: DataCalls) throws(EvaluationError.Code) -> [ProgramJournal.Note] {
         guard var journal = self.state.withLock({ $0.journal }) else { return [] }
         claiming: while true {
@@ -116,9 +120,9 @@ package final class JournalWriter: Sendable {
 
     // MARK: Writing
 
-    /// Has something written that can't conflict; waits only where the log is far behind.
+    /// Queues operations that cannot conflict, and blocks only if the backlog is full.
     ///
-    /// `isUrgent`: False where it may go with whatever is written next.
+    /// If `isUrgent` is false, they may be written together with the next write.
     package func post(
         _ operations: [DataTransaction.Operation],
         noting notes: [[UInt8]] = [],
@@ -130,7 +134,7 @@ package final class JournalWriter: Sendable {
             guard case .done = outcome else { throw DataCalls.refusal(outcome) }
             return
         }
-        // What a run does on its way out is nothing that the next one will do.
+        // The next run would not repeat what this run does while it is being cancelled.
         if calls.isCancelled() { throw .cancelled }
         try self.wait(calls) { !$0.backlog.isFull }
         self.bytes.add(Self.cost(of: operations), ordering: .sequentiallyConsistent)
@@ -150,15 +154,17 @@ package final class JournalWriter: Sendable {
         operations.reduce(0) { $0 + MemoryLayout<DataTransaction.Operation>.size + $1.byteCount }
     }
 
-    /// Waits until the log has all that was posted.
+    /// Waits until all posted writes have committed.
     package func flush(by calls: DataCalls) throws(EvaluationError.Code) {
         self.change { $0.hurry() }
         try self.wait(calls) { !$0.isWriting }
     }
 
-    /// Commits a transaction behind all that was posted; the notes count if it does.
+    /// Commits a transaction after all posted writes.
     ///
-    /// - Returns: What came of it; items that it gave are missing where the first answer was lost.
+    /// The journal entries are recorded only if it commits.
+    ///
+    /// - Returns: The outcome, without any dequeued or leased items if the first response was lost.
     package func commit(
         _ work: DataTransaction,
         noting notes: [[UInt8]],
@@ -217,7 +223,7 @@ package final class JournalWriter: Sendable {
         }
     }
 
-    /// Retries for as long as the store is full.
+    /// Writes a portion, retrying for as long as the store is full.
     private func write(
         _ portion: WriteBacklog.Portion,
         by calls: DataCalls,
@@ -240,7 +246,9 @@ package final class JournalWriter: Sendable {
         }
     }
 
-    /// One at a time.
+    /// Commits one journalled transaction.
+    ///
+    /// Calls must not overlap.
     private func write(
         _ work: DataTransaction,
         noting notes: [[UInt8]],

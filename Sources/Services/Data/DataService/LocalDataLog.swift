@@ -5,9 +5,9 @@ package import Environment
 internal import Platform
 internal import Synchronization
 
-/// The exact data of programs that run on one machine: a ``DataStore`` in this process, gone with it.
+/// An in-memory ``DataStore`` for programs that run on one machine, which is lost when the process ends.
 ///
-/// Isolation: any thread; followers are called on the thread that changes the data.
+/// Isolation: any thread. Followers are called on the thread that changes the data.
 package final class LocalDataLog: DataLog {
     private struct State {
         var store = DataStore()
@@ -16,7 +16,7 @@ package final class LocalDataLog: DataLog {
         var deferred = DeferredWrites<DataRequest>()
         var followers: [any DataFollower] = []
 
-        /// Whether the thread for time looks at the store again by itself.
+        /// Whether the timer thread will check the store again without being signalled.
         var isTiming = false
         var isClosed = false
     }
@@ -30,7 +30,7 @@ package final class LocalDataLog: DataLog {
     private let timer = Wakeup()
     private let timekeeper = Mutex<PinnedThreads?>(nil)
 
-    /// Starts the thread that lets time pass.
+    /// Creates an empty store and starts the thread that advances its clock.
     package init(clock: any MonotonicClock = SystemMonotonicClock()) throws(EnvironmentError) {
         self.clock = clock
         try self.timekeeper.withLock { timekeeper throws(EnvironmentError) in
@@ -40,7 +40,7 @@ package final class LocalDataLog: DataLog {
         }
     }
 
-    /// Ends the thread; time stands still from now on.
+    /// Stops the timer thread, after which the store clock no longer advances.
     package func close() {
         self.state.withLock { state in
             state.isClosed = true
@@ -98,7 +98,8 @@ package final class LocalDataLog: DataLog {
         }
     }
 
-    /// A deferred transaction may hold a reservation itself, and release others when it commits.
+    /// Retries deferred transactions in a loop, because one may hold a reservation itself and unblock others when it
+    /// commits.
     private static func retryDeferred(_ state: inout State) {
         while !state.deferred.isEmpty {
             let due = state.deferred.takeDue(in: state.store, at: state.store.time)

@@ -2,7 +2,7 @@ package import ClusterService
 package import DataCore
 internal import WireFormat
 
-/// The store of another process, which a worker reaches through requests of bytes.
+/// The store of another process, which a worker reaches through encoded requests.
 ///
 /// Isolation: any thread. There is no local copy to follow.
 package struct RelayedDataLog: DataLog {

@@ -1,7 +1,7 @@
 package import DataCore
 package import FluentSyntax
 
-/// Why a job could not use the store.
+/// An error that prevented a job from using the store.
 package struct StoreFailure: Error, Hashable, Sendable {
     package let message: String
 
@@ -13,7 +13,7 @@ package struct StoreFailure: Error, Hashable, Sendable {
         self.isTransient = isTransient
     }
 
-    /// Converts an error of ``DataCalls``, whose advice after a timeout is meant for programs.
+    /// Converts an error of ``DataCalls``, dropping its advice after a timeout, which is meant for programs.
     package init(_ error: EvaluationError.Code) {
         self.message = error == DataCalls.doubt ? "the cluster did not respond in time" : error.message
         self.isTransient = error != DataCalls.unreadable && error != .cancelled
@@ -22,7 +22,7 @@ package struct StoreFailure: Error, Hashable, Sendable {
     static let unreadable = StoreFailure(DataCalls.unreadable)
 }
 
-/// The requests of a job's source, sink or cache, each of which is retried until its own timeout.
+/// A store client for a job's source, sink or cache, which retries each request until its own timeout.
 package struct StoreClient: Sendable {
     private let log: any DataLog
     private let timeoutMilliseconds: Int64
@@ -54,7 +54,9 @@ package struct StoreClient: Sendable {
         try self.read(.row(key)) { try DataStore.row(from: $0) }
     }
 
-    /// The transaction may be applied more than once, so it must be conditional or idempotent.
+    /// Commits a transaction.
+    ///
+    /// It may be applied more than once, so it must be conditional or idempotent.
     package func commit(_ transaction: DataTransaction) throws(StoreFailure) -> DataOutcome {
         try self.calling { calls throws(EvaluationError.Code) in try calls.commit(transaction) }
     }
@@ -70,7 +72,7 @@ package struct StoreClient: Sendable {
     }
 }
 
-/// Writes the output of one run of a job to the store, as ``SinkProtocol`` decides.
+/// A session that writes the output of one run of a job to the store, following ``SinkProtocol``.
 ///
 /// Isolation: one thread at a time, which waits for the store.
 package struct SinkSession {
@@ -82,9 +84,11 @@ package struct SinkSession {
     private let recordLimit: Int
     private var core: SinkProtocol
 
-    /// Is called after each transaction with records has committed.
+    /// The callback that runs after each transaction with records has committed.
     package var onCommit: () -> Void = {}
 
+    /// Creates a session.
+    ///
     /// `owner` is a random number, and `epoch` orders the runs of a job if their order is known.
     package init(
         _ client: StoreClient,
@@ -169,9 +173,9 @@ extension SinkSession {
     /// The output is first copied to rows next to the marker. Once that copy is complete, every run delivers from it.
     ///
     /// - Parameters:
-    ///   - chunks: Returns the next bytes of this run's output, which are not empty, or nil after the last.
+    ///   - chunks: Returns the next non-empty chunk of this run's output, or nil after the last.
     ///   - decode: Turns such a sequence of chunks into records.
-    /// - Throws: The store is unavailable or full, or another run has taken over.
+    /// - Throws: An error if the store is unavailable or full, or another run has taken over.
     package mutating func deliverStaged(
         _ chunks: () throws(StoreFailure) -> [UInt8]?,
         decode: (_ chunks: @escaping () throws(StoreFailure) -> [UInt8]?) -> Records

@@ -6,10 +6,10 @@ package struct CursorPage: Sendable {
     package struct Record: Hashable, Sendable {
         package let position: UInt64
 
-        /// The key of a changed entry; nil for an item of a queue.
+        /// The key of a changed entry, or nil for a queue item.
         package let key: [UInt8]?
 
-        /// Nil if the entry was removed.
+        /// The value, or nil if the entry was removed.
         package let value: [UInt8]?
     }
 
@@ -18,7 +18,7 @@ package struct CursorPage: Sendable {
     /// The position after which the next page starts.
     package internal(set) var through: UInt64
 
-    /// A lower bound of the number of records that follow the page; 0 at the end.
+    /// A lower bound on the number of records that follow the page, which is 0 at the end.
     package internal(set) var remainingCount: UInt64 = 0
 
     /// Whether the store has more records, but provides them only after an acknowledgement.
@@ -30,7 +30,7 @@ package struct CursorPage: Sendable {
 /// The store keeps every record until it is acknowledged. A position is never skipped silently: if the records after
 /// it are no longer there, reading fails.
 package protocol StoreCursor: Sendable {
-    /// Identifies the registration in checkpoints.
+    /// The numbers that identify the registration in checkpoints.
     var identity: [UInt64] { get }
 
     func read(after position: UInt64) throws(StoreFailure) -> CursorPage
@@ -42,7 +42,7 @@ package protocol StoreCursor: Sendable {
     func release() throws(StoreFailure)
 }
 
-/// Reads the snapshot and the changes of a map from a change feed.
+/// A cursor that reads the snapshot and the changes of a map from a change feed.
 package struct MapCursor: StoreCursor {
     private let client: StoreClient
     private let id: UInt64
@@ -57,7 +57,7 @@ package struct MapCursor: StoreCursor {
         (self.client, self.id, self.openedAt) = (client, id, page.openedAt)
     }
 
-    /// Resumes a registration; returns nil if `identity` is not that of a feed.
+    /// Resumes a registration, or returns nil if `identity` does not identify a feed.
     package init?(_ client: StoreClient, identity: [UInt64]) {
         guard identity.count == 2 else { return nil }
         (self.client, self.id, self.openedAt) = (client, identity[0], identity[1])
@@ -106,7 +106,7 @@ package struct MapCursor: StoreCursor {
     package func release() throws(StoreFailure) { try self.client.perform([.feed(self.id, .close)]) }
 }
 
-/// Reads the items of a queue without taking them, and removes them when they are acknowledged.
+/// A cursor that reads the items of a queue without taking them, and removes them when they are acknowledged.
 ///
 /// A row names the one stream that reads the queue, and the last item that it has removed.
 package struct QueueCursor: StoreCursor {
@@ -115,12 +115,12 @@ package struct QueueCursor: StoreCursor {
     private let registration: DataKey
     private let id: UInt64
 
-    /// The number of times in a row that a removal may conflict with other consumers.
+    /// The maximum number of consecutive conflicts of a removal with other consumers.
     private static let conflictLimit = 16
 
     package var identity: [UInt64] { [self.id] }
 
-    /// Resumes a registration; returns nil if `identity` is not that of a queue's reader.
+    /// Resumes a registration, or returns nil if `identity` does not identify a queue's reader.
     package init?(_ client: StoreClient, queue name: String, identity: [UInt64]) {
         guard identity.count == 1, let queue = DataKey(queue: name),
             let registration = DataKey(KeySpace.queueReaders.rawValue, name.utf8)
@@ -128,7 +128,7 @@ package struct QueueCursor: StoreCursor {
         (self.client, self.queue, self.registration, self.id) = (client, queue, registration, identity[0])
     }
 
-    /// Replaces the stream that has read the queue before.
+    /// Registers this stream as the queue's reader, replacing any previous one.
     package func register() throws(StoreFailure) {
         for _ in 0..<Self.conflictLimit {
             let row = try self.client.row(self.registration)
@@ -211,7 +211,7 @@ package struct QueueCursor: StoreCursor {
         return (removed, row.version)
     }
 
-    /// Returns nil if the row does not name this reader.
+    /// Returns the number of the last removed item, or nil if the row does not name this reader.
     private func removed(in row: DataStore.Row?) -> UInt64? {
         var reader = MessageReader(row?.value ?? [])
         return (try? reader.read(UInt64.self)) == self.id ? try? reader.read(UInt64.self) : nil

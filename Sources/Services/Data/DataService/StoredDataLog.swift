@@ -3,16 +3,17 @@ package import ClusterService
 package import DataCore
 internal import Synchronization
 
-/// The exact data of a program that runs by itself, in a directory: those of a cluster of one, which nobody reaches.
+/// The on-disk transactional store of a standalone program, implemented as a single-node cluster that accepts no
+/// connections.
 ///
 /// Isolation: any thread.
 package final class StoredDataLog: DataLog {
     private let node: ClusterNode
     private let log: ClusterDataLog
 
-    /// Opens what is there, or makes it; waits until it answers.
+    /// Opens or creates the store, and waits until it responds.
     ///
-    /// `note` gets what happens to it later, for people.
+    /// `note` receives the node's log messages after startup.
     package init(directory: String, note: @escaping @Sendable (String) -> Void) throws(ClusterError) {
         let tell = Teller(note)
         self.node = ClusterNode(configuration: .alone(in: directory), services: [.data], log: { tell($0) })
@@ -37,7 +38,9 @@ package final class StoredDataLog: DataLog {
         tell.begin()
     }
 
-    /// Ends it: what was committed is on disk.
+    /// Closes the store.
+    ///
+    /// Everything that was committed is on disk.
     package func close() {
         self.log.stop()
         let ended = Awaited<Void>()
@@ -61,7 +64,7 @@ package final class StoredDataLog: DataLog {
     package func show(to follower: any DataFollower) { self.log.show(to: follower) }
 }
 
-/// Says what a node says, but not how it begins.
+/// A filter that forwards a node's log messages but suppresses those from its startup.
 private final class Teller: Sendable {
     private let isOpen = Atomic(false)
     private let note: @Sendable (String) -> Void

@@ -5,7 +5,9 @@ internal import Engine
 /// A cell never changes after it has left its node, so its dot identifies its content.
 struct Cell: Hashable, Sendable {
     enum Content: Hashable, Sendable {
-        /// A put. The stamp is from the hybrid logical clock, and the expiry is on the clock of this node.
+        /// A put.
+        ///
+        /// The stamp is from the hybrid logical clock, and the expiry is on this node's clock.
         case value([UInt8], stamp: UInt64, expiry: Int64)
 
         /// The sum of the writer's increments since its write with the number `since`.
@@ -48,7 +50,7 @@ struct Cell: Hashable, Sendable {
 
 /// The cells of one key, sorted by dot.
 extension [Cell] {
-    /// Returns what a read of the key returns.
+    /// Returns the value that a read of the key sees.
     ///
     /// A counter takes precedence over a value that was put concurrently. The clock is read only if a cell can expire.
     func value(at now: () -> Int64) -> EventualValue? {
@@ -66,7 +68,9 @@ extension [Cell] {
         return winner.map { .bytes($0.bytes) }
     }
 
-    /// The value that watchers were last given: they see an expiry when the cell is removed.
+    /// The value that watchers last received.
+    ///
+    /// They see an expiry only when the cell is removed.
     var watchedValue: EventualValue? { self.value { .min } }
 
     private func sum(hasResets: Bool) -> Int128? {

@@ -5,7 +5,7 @@ package struct UnreadableBytes: Error, Hashable {
     package init() {}
 }
 
-/// Writes numbers in seven-bit groups, because most of them are small.
+/// An encoder that writes numbers in seven-bit groups, because most of them are small.
 package struct CompactWriter {
     package private(set) var bytes: [UInt8] = []
 
@@ -46,7 +46,9 @@ package struct CompactWriter {
         self.write(dot.sequence)
     }
 
-    /// Each run is written relative to the previous one, so a run usually takes two bytes.
+    /// Writes a dot set.
+    ///
+    /// Each run is relative to the previous one, so a run usually takes two bytes.
     mutating func write(_ set: DotSet) {
         self.write(count: set.runs.count)
         var previous: DotSet.Run?
@@ -62,7 +64,9 @@ package struct CompactWriter {
         }
     }
 
-    /// An expiry is written relative to `now`, so that the clocks of two nodes need not agree.
+    /// Writes a delta.
+    ///
+    /// Expiry times are relative to `now`, so that the clocks of two nodes need not agree.
     mutating func write(_ delta: ShardDelta, now: Int64) {
         self.write(count: delta.bucket)
         self.write(flag: delta.coversAllKeys)
@@ -95,9 +99,9 @@ package struct CompactWriter {
     }
 }
 
-/// Reads what a ``CompactWriter`` wrote, and checks every length and range.
+/// A decoder for the output of ``CompactWriter``, which checks every length and range.
 package struct CompactReader {
-    /// Sequence numbers, stamps and times are at most this large, so that sums of a few of them do not overflow.
+    /// The upper bound of sequence numbers, stamps and times, chosen so that sums of a few of them do not overflow.
     package static let numberLimit: UInt64 = 1 << 61
 
     private let bytes: [UInt8]

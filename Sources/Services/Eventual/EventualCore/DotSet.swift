@@ -1,6 +1,6 @@
 /// The unique identifier of one write: its writer, and its number among that writer's writes to the shard.
 struct Dot: Hashable, Comparable, Sendable {
-    /// The upper half is the number of the node, and the lower half is random.
+    /// The writer's identifier, whose upper half is the node number and whose lower half is random.
     let writer: UInt64
     let sequence: UInt64
 
@@ -11,7 +11,7 @@ struct Dot: Hashable, Comparable, Sendable {
     static func < (left: Dot, right: Dot) -> Bool { (left.writer, left.sequence) < (right.writer, right.sequence) }
 }
 
-/// The finaliser of SplitMix64, which gives the same digests on every node.
+/// Mixes a number with the finaliser of SplitMix64, which gives the same digests on every node.
 func mix(_ number: UInt64) -> UInt64 {
     var mixed = number &+ 0x9E37_79B9_7F4A_7C15
     mixed = (mixed ^ (mixed >> 30)) &* 0xBF58_476D_1CE4_E5B9
@@ -31,7 +31,9 @@ struct DotSet: Hashable, Sendable {
         var start: Dot { Dot(writer: self.writer, sequence: self.first) }
     }
 
-    /// The runs are sorted, and no two of them overlap or touch.
+    /// The runs in sorted order.
+    ///
+    /// No two of them overlap or touch.
     private(set) var runs: [Run] = []
 
     init() {}
@@ -103,7 +105,7 @@ struct DotSet: Hashable, Sendable {
         return result
     }
 
-    /// Returns the set without some of its own dots.
+    /// Returns the set without the given dots, which must be members of it.
     func subtracting(_ members: [Dot]) -> DotSet {
         var dots = members.sorted()[...]
         var result = DotSet()

@@ -2,7 +2,9 @@ internal import Engine
 
 /// A key with its hash, which selects the bucket and the slot.
 struct HashedKey: Hashable, Sendable {
-    /// A key belongs to one of this many buckets, and nodes store and compare whole buckets.
+    /// The number of buckets that keys are divided into.
+    ///
+    /// Nodes store and compare whole buckets.
     static let bucketCount = 1_024
 
     let bytes: [UInt8]
@@ -38,10 +40,12 @@ struct EntryTable: Sendable {
         var isDirty = false
     }
 
-    /// Callers change the cells of entries, and only this type adds or removes entries.
+    /// The entries.
+    ///
+    /// Callers change their cells, but only this type adds or removes entries.
     var entries: [Entry] = []
 
-    /// Each slot holds an index into the entries, or `vacant`.
+    /// The hash slots, each of which holds an index into the entries or `vacant`.
     private var slots: [Int32] = []
     private static let vacant: Int32 = -1
 
@@ -57,7 +61,7 @@ struct EntryTable: Sendable {
         return nil
     }
 
-    /// Appends the value of a key that has a single cell and no expiry; it retains no array.
+    /// Appends the value of a key that has a single cell and no expiry, without retaining any array.
     @inline(__always)
     func copyValue(of key: Bytes, hash: UInt64, to buffer: inout ByteBuffer) -> Bool {
         let slots = self.slots.span

@@ -34,7 +34,9 @@ extension EventualReplica {
         }
     }
 
-    /// Ends the restoration; unless the records are known to be complete, the node continues under a new identity.
+    /// Finishes the restore.
+    ///
+    /// Unless the records are known to be complete, the node continues under a new identity.
     package mutating func start(isComplete: Bool, now: Int64) {
         self.moment.now = now
         self.output = Output()
@@ -68,7 +70,7 @@ extension EventualReplica {
         )
     }
 
-    /// Puts a header before the records of a step.
+    /// Inserts a header before the records of a step.
     ///
     /// The members are recorded because a node that restarts without a leader does not know them otherwise.
     mutating func recordHeader(isForced: Bool) {

@@ -1,20 +1,22 @@
 internal import CoreTypes
 internal import Engine
 
-/// What this node knows about another one.
+/// This node's replication state for another node.
 struct Peer: Sendable {
     var heardAt: Int64
 
-    /// Identifies the current pull, so that a late page of an earlier one acknowledges nothing.
+    /// The identifier of the current pull, which keeps a late page of an earlier pull from acknowledging anything.
     var ticket: UInt64
 
-    /// The shards to pull next, and those of the current pull that have no reply yet.
+    /// The shards to pull next.
+    ///
+    /// `pulling` has those of the current pull that have no reply yet.
     var wanted: [EventualReplica.ShardID] = []
     var isWanted: Set<EventualReplica.ShardID> = []
     var pulling: Set<EventualReplica.ShardID> = []
     var pulledAt: Int64 = 0
 
-    /// The message of the current step.
+    /// The sections of the message for the current step.
     var sections: [EventualMessage.Section] = []
     var pushedBytes = 0
     var pagedBytes = 0
@@ -31,11 +33,14 @@ struct Peer: Sendable {
     }
 }
 
-/// Anti-entropy: nodes compare digests of a collection, then of ranges, then of buckets, and pull what they lack.
+/// The anti-entropy protocol, in which nodes compare digests of a collection, then of ranges, then of buckets, and pull
+/// what they lack.
 extension EventualReplica {
     static var rangeCount: Int { 32 }
     private static var bucketsPerRange: Int { HashedKey.bucketCount / Self.rangeCount }
 
+    /// The maximum number of shards in a pull.
+    ///
     /// A node has one pull open per peer, which limits the traffic and the duration of a step.
     private static var pullShardsLimit: Int { 32 }
     private static var pageBytesLimit: Int { 1 << 20 }
@@ -56,7 +61,7 @@ extension EventualReplica {
     }
 
     mutating func receive(_ message: EventualMessage, from node: UInt32) {
-        // A node that has joined while this one was cut off from the leader is answered, but owns nothing yet.
+        // A node that joined while this one was cut off from the leader gets replies, but owns nothing yet.
         if self.peers[node] == nil, node != self.node {
             self.peers[node] = Peer(heardAt: self.moment.now, ticket: self.random.next() >> 3)
         }

@@ -11,7 +11,7 @@ extension EventualReplica {
         let collection: Int
         let operation: Operation
 
-        /// Nil for a scan.
+        /// The key, or nil for a scan.
         let key: HashedKey?
 
         /// The buckets that a scan still needs.
@@ -21,7 +21,9 @@ extension EventualReplica {
         var timeoutAt: Int64
     }
 
-    /// Beyond this number of open requests, a new one ends as if no owner had replied.
+    /// The maximum number of open requests.
+    ///
+    /// Beyond it, a new request ends as if no owner had replied.
     private static var requestsLimit: Int { 4_096 }
     private static var retryMilliseconds: Int64 { 200 }
 
@@ -62,14 +64,16 @@ extension EventualReplica {
 
     private enum Progress { case current, waiting, unreachable }
 
-    /// Chooses an owner, and another one for each retry.
+    /// Chooses a reachable owner, rotating through the owners on each retry.
     private func owner(of bucket: Int, in collection: Int, attempt: Int) -> UInt32? {
         let replication = self.collections[collection].declaration.replication
         let owners = self.placement.owners(of: bucket, replication: replication).filter { self.isReachable($0) }
         return owners.isEmpty ? nil : owners[(attempt - 1) % owners.count]
     }
 
-    /// A node that has just started for the first time waits until it knows the members.
+    /// The progress of a request that has no reachable owner.
+    ///
+    /// After its first start, a node waits until it knows the members.
     private var progressWithoutOwner: Progress { self.placement.members.replicas.isEmpty ? .waiting : .unreachable }
 
     private mutating func fetch(_ key: HashedKey, for request: Request) -> Progress {

@@ -1,24 +1,29 @@
 internal import CoreTypes
 internal import Engine
 
-/// The step, and what it does with local writes, with time and with changes of the cluster.
+/// The replica's step function, which handles local writes, time and membership changes.
 extension EventualReplica {
     static var heartbeatMilliseconds: Int64 { 200 }
 
-    /// A node that has sent nothing for this long is not asked for keys and gets no deltas.
+    /// The period of silence after which a node is no longer asked for keys or sent deltas.
     static var silenceMilliseconds: Int64 { 2_000 }
 
-    /// The deltas that one step pushes to a node; anti-entropy transfers the rest at the pace of the receiver.
+    /// The maximum size of the deltas that one step pushes to a node.
+    ///
+    /// Anti-entropy transfers the rest at the receiver's pace.
     private static var pushBytesLimit: Int { 4 << 20 }
 
-    /// A node caches the keys of other nodes that it has used, so that a write supersedes them during a partition.
+    /// The size limit of the cache of other nodes' keys that this node has used.
+    ///
+    /// The cache lets a write supersede them during a partition.
     private static var cacheBytesLimit: Int { 16 << 20 }
     private static var cacheMilliseconds: Int64 { 600_000 }
 
-    /// A feed that is not polled for this long is dropped.
+    /// The time after which a feed that is not polled is dropped.
     private static var watchMilliseconds: Int64 { 60_000 }
 
-    /// While entries can expire, the clock is recorded this often, so that a crash extends their lives by no more.
+    /// The interval at which the clock is recorded while entries can expire, which bounds how much a crash can delay
+    /// their expiry.
     private static var clockRecordMilliseconds: Int64 { 5_000 }
 
     /// The time by which the next step is due if there is no input and no write.
@@ -93,7 +98,9 @@ extension EventualReplica {
 
     // MARK: Members
 
-    /// Changes the members; this may also be called before the first step.
+    /// Changes the members.
+    ///
+    /// This may also be called before the first step.
     package mutating func use(_ members: EventualMembers) {
         guard members != self.placement.members else { return }
         self.placement = Placement(members)
@@ -127,7 +134,7 @@ extension EventualReplica {
 
     // MARK: Time
 
-    /// Returns whether the clock must be recorded.
+    /// Performs the periodic work, and returns whether the clock must be recorded.
     private mutating func heartbeat() -> Bool {
         let now = self.moment.now
         self.nextHeartbeat = now + Self.heartbeatMilliseconds
@@ -152,7 +159,7 @@ extension EventualReplica {
         return canExpire && now - (self.header?.now ?? now) >= Self.clockRecordMilliseconds
     }
 
-    /// Returns whether further entries can expire.
+    /// Removes expired entries, and returns whether further entries can expire.
     private mutating func expire(_ collection: Int) -> Bool {
         let (now, writer) = (self.moment.now, self.writer)
         var canExpire = false

@@ -9,7 +9,7 @@ package import FluentSyntax
 package struct EventualReplica: Sendable {
     /// The clocks of the node, in milliseconds.
     package struct Moment: Sendable {
-        /// A clock that never jumps and continues after a restart, which timeouts and expiry use.
+        /// A monotonic clock that continues after a restart, used for timeouts and expiry.
         package var now: Int64
 
         /// The time of day, which only orders concurrent puts.
@@ -22,7 +22,9 @@ package struct EventualReplica: Sendable {
         case members(EventualMembers)
         case received(EventualMessage, from: UInt32)
 
-        /// An operation on keys that other nodes store; ``Output/replies`` has its result under the same number.
+        /// An operation on keys that other nodes store.
+        ///
+        /// Its result appears in ``Output/replies`` under the same number.
         case request(UInt64, collection: Int, Operation)
 
         /// The node is stopping, so open requests end now.
@@ -32,6 +34,8 @@ package struct EventualReplica: Sendable {
     package enum Operation: Sendable {
         case read([UInt8])
 
+        /// A write.
+        ///
         /// An unchecked write belongs to a transaction that has committed, so it is never refused.
         case write([UInt8], EventualChange, isChecked: Bool)
         case scan(prefix: [UInt8])
@@ -54,17 +58,19 @@ package struct EventualReplica: Sendable {
         let bucket: Int
     }
 
-    /// The number of collections that programs may open; a node accepts more from others, up to four times as many.
+    /// The number of collections that programs may open.
+    ///
+    /// A node accepts up to four times as many from other nodes.
     package static let collectionsLimit = 1_024
 
-    /// The estimated memory of a node's share, beyond which puts and new counters are refused.
+    /// The limit on the estimated memory of a node's data, beyond which puts and new counters are refused.
     package static let bytesLimit = 4 << 30
 
     package let node: UInt32
     var writer: UInt64
     var random: SplitMix64
 
-    /// The hybrid logical clock: milliseconds in the upper bits, and a counter in the lower 16.
+    /// The hybrid logical clock, with milliseconds in the upper bits and a counter in the lower 16.
     var stamp: UInt64 = 0
     var placement = Placement(EventualMembers(replicas: []))
     var collections: [StoredCollection] = []
@@ -85,7 +91,9 @@ package struct EventualReplica: Sendable {
     var output = Output()
     var moment = Moment(now: 0, wall: 0)
 
-    /// The seed must differ between the starts of a node.
+    /// Creates an empty replica.
+    ///
+    /// The seed must be different each time that the node starts.
     package init(node: UInt32, seed: UInt64) {
         var random = SplitMix64(seed: seed)
         self.node = node
@@ -110,7 +118,9 @@ package struct EventualReplica: Sendable {
         return index
     }
 
-    /// If programs disagree about the replication factor, the highest one applies.
+    /// Returns the index of a collection, creating it if necessary.
+    ///
+    /// If programs disagree about the replication factor, the highest applies.
     mutating func index(of declaration: EventualCollection, limit: Int = 4 * Self.collectionsLimit) -> Int? {
         let name = [declaration.kind.rawValue] + declaration.name.utf8
         if self.indexes[name] == nil {
@@ -132,7 +142,7 @@ package struct EventualReplica: Sendable {
         self.placement.isOwner(node, of: bucket, replication: self.collections[collection].declaration.replication)
     }
 
-    /// Whether a node keeps a bucket up to date, because it owns the bucket or watches the collection.
+    /// Returns whether a node keeps a bucket up to date, because it owns the bucket or watches the collection.
     func isHolder(_ node: UInt32, of bucket: Int, in collection: Int) -> Bool {
         if self.isOwner(node, of: bucket, in: collection) { return true }
         return node == self.node
@@ -148,7 +158,7 @@ package struct EventualReplica: Sendable {
         return .some(self.value(of: key, in: collection, now: now))
     }
 
-    /// See ``EventualStore/copyValue(of:in:to:)``.
+    /// Implements ``EventualStore/copyValue(of:in:to:)``.
     func copyValue(of key: Bytes, hash: UInt64, in collection: Int, to buffer: inout ByteBuffer) -> Bool {
         let bucket = HashedKey.bucket(of: hash)
         guard self.isOwner(self.node, of: bucket, in: collection),

@@ -3,7 +3,8 @@ package struct EventualMembers: Hashable, Sendable {
     /// The nodes that store buckets.
     package var replicas: [UInt32]
 
-    /// The nodes that only read and write: programs that have joined, and nodes that are leaving.
+    /// The nodes that read and write but store no buckets, which are programs that have joined and nodes that are
+    /// leaving.
     package var clients: [UInt32]
 
     package init(replicas: [UInt32], clients: [UInt32] = []) {
@@ -11,7 +12,8 @@ package struct EventualMembers: Hashable, Sendable {
     }
 }
 
-/// Assigns buckets to nodes by rendezvous hashing, so that a change of members moves as few buckets as possible.
+/// The assignment of buckets to nodes by rendezvous hashing, which moves as few buckets as possible when the members
+/// change.
 struct Placement: Sendable {
     let members: EventualMembers
 
@@ -29,7 +31,9 @@ struct Placement: Sendable {
         }
     }
 
-    /// Whether every replica stores every bucket; a replication factor of 0 means all nodes.
+    /// Returns whether every replica stores every bucket.
+    ///
+    /// A replication factor of 0 means all nodes.
     @inline(__always)
     func isFull(_ replication: Int) -> Bool { replication == 0 || replication >= self.members.replicas.count }
 

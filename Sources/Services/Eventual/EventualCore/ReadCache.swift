@@ -8,17 +8,21 @@ package import Engine
 /// SAFETY: It owns its buffer and lets no pointer escape.
 package struct ReadCache: ~Copyable, @unchecked Sendable {
     private struct Slot {
+        /// The generation in which the slot was filled.
+        ///
         /// The slot is vacant unless this is the cache's generation.
         var generation: UInt64 = 0
         var collection: Int = 0
 
-        /// The key and then the value are at this offset of the bytes.
+        /// The offset in `bytes` of the key, which is followed by the value.
         var offset: Int32 = 0
         var keyCount: Int16 = 0
         var valueCount: Int16 = 0
     }
 
-    /// A full cache takes no further entries until it is cleared; larger entries are never cached.
+    /// The maximum number of entries until the cache is cleared.
+    ///
+    /// Entries larger than `entryBytesLimit` are never cached.
     static let entryLimit: Int = 4_096
     static let entryBytesLimit: Int = 1_024
     private static let slotCount: Int = 2 * entryLimit
@@ -30,14 +34,16 @@ package struct ReadCache: ~Copyable, @unchecked Sendable {
 
     package init() {}
 
-    /// Takes constant time.
+    /// Clears the cache in constant time.
     package mutating func removeAll() {
         self.generation += 1
         self.count = 0
         self.bytes.removeAll()
     }
 
-    /// Appends the value of a key as the replica would; the caller must call ``removeAll()`` after each change.
+    /// Appends the value of a key as the replica would.
+    ///
+    /// The caller must call ``removeAll()`` after each change.
     package mutating func copyValue(
         of key: Bytes,
         in collection: Int,

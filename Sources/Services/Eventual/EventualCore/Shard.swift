@@ -1,13 +1,13 @@
 internal import Engine
 
-/// The keys of one bucket of one collection: an observed-remove map without tombstones.
+/// The keys of one bucket of one collection, stored as an observed-remove map without tombstones.
 ///
 /// The context holds the dot of every write that the shard has seen. A dot that is in the context and in no cell was
 /// superseded or removed, so a removal needs no record of its own and an old copy of the cell is never accepted again.
 ///
 /// Source: Almeida, Shoker, Baquero, "Delta State Replicated Data Types", 2018.
 struct Shard: Sendable {
-    /// A key whose value has changed, for watchers.
+    /// A callback that reports a changed value to watchers.
     typealias Observer = (_ key: [UInt8], _ value: EventualValue?) -> Void
 
     let bucket: Int
@@ -16,11 +16,13 @@ struct Shard: Sendable {
     private(set) var byteCount = 0
     private var cellDigest: UInt64 = 0
 
-    /// The number of this node's latest write, and that of the latest one that is in a delta.
+    /// The number of this node's latest write.
+    ///
+    /// `published` is the number of its latest write that is in a delta.
     private(set) var issued: UInt64 = 0
     private var published: UInt64 = 0
 
-    /// Whether this node has incremented a key here.
+    /// Whether this node has incremented a key in this shard.
     ///
     /// Its next increment continues its own total, so the shard is never evicted.
     private(set) var hasCounted = false
@@ -29,26 +31,27 @@ struct Shard: Sendable {
     private var dirtyKeys: [HashedKey] = []
     private var superseded = DotSet()
 
-    /// When the shard is next scanned for expired cells.
+    /// The time of the next scan for expired cells.
     private(set) var nextExpiry = Cell.never
 
     var changedAt = Int64.min / 2
     var pulledAt = Int64.min / 2
     var usedAt = Int64.min / 2
 
-    /// Identifies the state that a replica must still acknowledge, or is 0 if there is none.
+    /// The identifier of the state that a replica must still acknowledge, or 0 if there is none.
     var handoff: UInt64 = 0
 
     init(bucket: Int) { self.bucket = bucket }
 
     var isDirty: Bool { !self.dirtyKeys.isEmpty }
 
-    /// Equal for two shards that have seen the same writes and removals, and 0 for one that has seen none.
+    /// A digest that is equal for shards that have seen the same writes and removals, and 0 for a shard that has seen
+    /// none.
     var digest: UInt64 {
         self.context.isEmpty ? 0 : mix(mix(self.context.digest &+ UInt64(self.bucket)) &+ self.cellDigest)
     }
 
-    /// The time between two scans of the shard that keeps the cost of scanning independent of its size.
+    /// The interval between scans of the shard, which grows with its size so that scanning has a constant average cost.
     var scanMilliseconds: Int64 { 4 * Int64(self.table.entries.count) }
 
     @inline(__always)
@@ -113,7 +116,7 @@ struct Shard: Sendable {
         }
     }
 
-    /// Removes the values whose time to live has ended.
+    /// Removes the values that have expired.
     mutating func expire(at now: Int64, writer: UInt64, observer: Observer?) {
         var next = Cell.never
         for index in self.table.entries.indices {
@@ -230,7 +233,7 @@ struct Shard: Sendable {
             self.merge(added, removing: delta.removed, at: index, writer: writer, observer: observer)
         }
         if delta.coversAllKeys, !delta.removed.isEmpty {
-            // Removing an entry moves the last one, which has been visited.
+            // Iterate backwards, because removing an entry moves the last one into its position.
             for index in self.table.entries.indices.reversed() {
                 self.merge([], removing: delta.removed, at: index, writer: writer, observer: observer)
             }
@@ -257,7 +260,7 @@ struct Shard: Sendable {
         self.hasCounted = self.hasCounted || hasCounted
     }
 
-    /// Forgets the cells and the context together, which removes nothing from other nodes.
+    /// Discards the cells together with the context, so that nothing is removed from other nodes.
     mutating func evict() {
         let issued = self.issued
         self = Shard(bucket: self.bucket)

@@ -14,7 +14,7 @@ struct ShardDelta: Hashable, Sendable {
     let bucket: Int
     var entries: [Entry] = []
 
-    /// Writes that have been superseded or removed.
+    /// The writes that have been superseded or removed.
     var removed = DotSet()
 
     /// Whether the removed writes may belong to keys that are not listed, so that the receiver must scan its shard.

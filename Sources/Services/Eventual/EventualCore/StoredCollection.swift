@@ -4,11 +4,11 @@ internal import Engine
 struct StoredCollection: Sendable {
     var declaration: EventualCollection
 
-    /// Only buckets that have been used have a shard.
+    /// The shards of the buckets that have been used.
     var shards: [Shard] = []
     private var positions = [Int16](repeating: -1, count: HashedKey.bucketCount)
 
-    /// Nil unless a program on this node watches the collection.
+    /// The change feed, or nil unless a program on this node watches the collection.
     var feed: ChangeFeed?
 
     /// The other nodes that watch the collection, and therefore receive all of its buckets.
@@ -38,7 +38,9 @@ struct StoredCollection: Sendable {
 
 /// The recent changes of a collection on this node, in the order in which they became visible.
 struct ChangeFeed: Sendable {
-    /// Beyond this size the older half is dropped, and a watcher that needs it is told so.
+    /// The size beyond which the older half of the changes is dropped.
+    ///
+    /// A watcher that needs them is notified of the gap.
     private static let bytesLimit = 8 << 20
     private static let pageLimit = 1_000
     private static let pageBytesLimit = 1 << 20
@@ -46,7 +48,9 @@ struct ChangeFeed: Sendable {
     private var rows: [EventualRow] = []
     private var byteCount = 0
 
-    /// The position before the first row; it starts at a random number, so a position from another feed is detected.
+    /// The position before the first row.
+    ///
+    /// It starts at a random number, so that a position from another feed is detected.
     private var start: UInt64
     var polledAt: Int64
 

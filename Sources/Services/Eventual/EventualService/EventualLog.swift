@@ -13,7 +13,9 @@ struct EventualLog: Sendable {
     private static let suffix = ".log"
     private static let headerBytes = 8
 
-    /// The log is compacted when it exceeds twice the size of the data by this much, or has this many segments.
+    /// The amount by which the log may exceed twice the size of the data.
+    ///
+    /// It is compacted beyond that, or beyond `segmentsLimit` segments.
     private static let slackBytes = 4 << 20
     private static let segmentsLimit = 16
 
@@ -25,7 +27,9 @@ struct EventualLog: Sendable {
     private var isSynced = true
     private var isNameSynced = true
 
-    /// The size of all segments, and of those that the current compaction replaces.
+    /// The size of all segments.
+    ///
+    /// `obsolete` describes those that the current compaction replaces.
     private var byteCount = 0
     private var obsolete: (segmentCount: Int, byteCount: Int)?
     private var compactedBytes = 0
@@ -40,7 +44,9 @@ struct EventualLog: Sendable {
     private let changeTime: @Sendable (String) -> Int64?
     private static let origin = "origin"
 
-    /// Reads all records; nothing is created before the first write.
+    /// Opens the log and reads all records.
+    ///
+    /// No file is created before the first write.
     init(
         disk: any Disk,
         directory: String,
@@ -68,7 +74,9 @@ struct EventualLog: Sendable {
 
     private func path(of segment: UInt64) -> String { "\(self.directory)/\(segment)\(Self.suffix)" }
 
-    /// Returns false if the file is damaged; records after a frame with a wrong checksum are still restored.
+    /// Restores a file's records, and returns false if it is damaged.
+    ///
+    /// Records after a frame with a wrong checksum are still restored.
     private static func read(_ file: any DiskFile, _ restore: (EventualRecord) -> Void) throws(EnvironmentError) -> Bool
     {
         let size = try file.size
@@ -113,7 +121,9 @@ struct EventualLog: Sendable {
         unsafe bytes.withUnsafeBytes { unsafe CRC32.checksum($0) }
     }
 
-    /// Appends records; after an error, the caller repeats the call with the same records first.
+    /// Appends records.
+    ///
+    /// After an error, the caller must first retry with the same records.
     mutating func append(_ records: [EventualRecord], syncs: Bool) throws(EnvironmentError) {
         var bytes: [UInt8] = []
         if !records.isEmpty {
@@ -167,13 +177,16 @@ struct EventualLog: Sendable {
 
     // MARK: Compaction
 
-    /// Whether a snapshot would be much smaller than the log.
+    /// Returns whether the log should be compacted because it is damaged, has too many segments or is much larger than
+    /// its data.
     func needsCompaction(liveBytes: Int) -> Bool {
         !self.damaged.isEmpty || self.segments.count > Self.segmentsLimit
             || self.byteCount > 2 * max(liveBytes, self.compactedBytes) + Self.slackBytes
     }
 
-    /// Closes the current segment; the caller then appends a snapshot, between which other records may be appended.
+    /// Closes the current segment.
+    ///
+    /// The caller then appends a snapshot, which may be interleaved with other records.
     mutating func beginCompaction() throws(EnvironmentError) {
         try self.sync()
         self.file = nil

@@ -9,11 +9,13 @@ internal import Platform
 internal import Synchronization
 
 extension ServiceKind {
-    /// The service has no Raft group; the kind names its messages, and tells which nodes can store its data.
+    /// The service for eventually consistent data.
+    ///
+    /// It has no Raft group, so the kind only labels its messages and identifies the nodes that can store its data.
     package static let eventual = ServiceKind(name: "eventual", machine: NoGroup.self)
 }
 
-/// Connects the eventually consistent data of a node to the other nodes and to remote programs.
+/// A service that connects a node's eventually consistent data to the other nodes and to remote programs.
 ///
 /// Isolation: any thread.
 package final class EventualNodeService: NodeService {
@@ -38,32 +40,34 @@ package final class EventualNodeService: NodeService {
 
     package init(_ node: ClusterNode) { self.node = node }
 
-    /// Nil until the service has started.
+    /// The node's store, or nil until the service has started.
     package var store: (any EventualStore)? { self.local }
 
     private var local: LocalEventualStore? { self.state.withLock { $0.store } }
 
-    /// Reads the stored data; the node must have been started.
+    /// Reads the stored data.
+    ///
+    /// The node must already have been started.
     package func start(as id: ReplicaID) throws(EnvironmentError) {
         let node = self.node
         var configuration = LocalEventualStore.Configuration(directory: "\(node.configuration.directory)/eventual") {
             node.note($0)
         }
         let send: @Sendable ([UInt8], UInt32) -> Void = { message, number in
-            // The directory is empty after a restart without a leader, and the node still knows the addresses.
+            // The directory is empty after a restart without a leader, but the node still knows the addresses.
             node.post { $0.tell(message, to: $0.directory.nodes[number]?.id ?? ReplicaID(node: number), of: .eventual) }
         }
         configuration.link = (id.node, send)
         let store = try LocalEventualStore(configuration)
-        // Without the server, the calls of workers fail with an error of their own.
+        // If the server cannot start, calls from workers fail with their own error.
         let server = try? WorkerEventualServer(store)
         self.state.withLock { ($0.store, $0.server) = (store, server) }
         node.post { $0.attach(self, observing: nil, receiving: .eventual) }
     }
 
-    /// Waits briefly until the replicas have the writes that this node only keeps for them.
+    /// Waits briefly until the replicas have the writes that this node holds on their behalf.
     ///
-    /// A node calls it before it leaves the cluster for good.
+    /// A node calls this before it leaves the cluster permanently.
     package func handOver() {
         guard let store = self.local else { return }
         let end = store.now + Self.handoffMilliseconds
@@ -93,7 +97,8 @@ package final class EventualNodeService: NodeService {
         if self.state.withLock({ exchange(&$0.members, with: members) }) != members { self.local?.use(members) }
     }
 
-    /// Returns nil while the node's directory may be out of date; the store then keeps the members that it has.
+    /// Returns the members, or nil while the node's directory may be out of date, in which case the store keeps its
+    /// current members.
     private static func members(of node: isolated ClusterNode) -> EventualMembers? {
         guard let group = node.status.groups.first(where: { $0.name == ClusterNode.metadataGroup }),
             group.leader != nil, group.applied >= group.committed, node.directory.nodes[node.id.node] != nil

@@ -7,7 +7,7 @@ internal import Synchronization
 
 /// The thread that steps the replica and performs its effects.
 extension LocalEventualStore {
-    /// Local writes are collected for this long, so that many of them share one sync and one message.
+    /// The time for which local writes are collected, so that many of them share one sync and one message.
     private static var batchMilliseconds: Int64 { 20 }
     private static var retryMilliseconds: Int64 { 200 }
 
@@ -19,7 +19,7 @@ extension LocalEventualStore {
         var liveBytes: Int
         var isLast: Bool
 
-        /// Set after the last part of a snapshot.
+        /// Whether the step contains the last part of a snapshot.
         var endsCompaction = false
     }
 
@@ -86,7 +86,7 @@ extension LocalEventualStore {
         }
     }
 
-    /// Returns when there is an input, when the deadline has come, or when a batch of writes is due.
+    /// Blocks until there is an input, the deadline has passed, or a batch of writes is due.
     private func wait(until deadline: Int64) {
         let batchEnd = self.now + Self.batchMilliseconds
         while true {
@@ -99,7 +99,9 @@ extension LocalEventualStore {
         }
     }
 
-    /// Repeats a write to the disk until it succeeds; writes of programs are refused in the meantime.
+    /// Retries a disk write until it succeeds.
+    ///
+    /// Writes by programs are refused in the meantime.
     ///
     /// - Returns: False if the store was closed first.
     private func retrying(_ flushes: [Waiter], _ write: () throws(EnvironmentError) -> Void) -> Bool {

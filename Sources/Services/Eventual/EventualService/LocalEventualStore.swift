@@ -7,19 +7,21 @@ internal import Synchronization
 
 /// The eventually consistent data of this process, with the thread that stores and replicates it.
 ///
-/// Calls of programs change the replica under one lock and return. The thread collects the writes into a step, appends
-/// the step's records to the log, and then sends its messages.
+/// Calls from programs change the replica under one lock and return. The thread collects the writes into a step,
+/// appends the step's records to the log, and then sends its messages.
 ///
 /// Isolation: any thread. ``close()`` must be called last.
 package final class LocalEventualStore: EventualStore {
-    /// How a store is connected to its surroundings.
+    /// The disk, network and logging configuration of a store.
     package struct Configuration: Sendable {
-        /// Nil keeps the data in memory only.
+        /// The data directory, or nil to keep the data in memory only.
         package var directory: String?
         package var disk: any Disk = PrivateDisk()
         package var changeTime: @Sendable (_ path: String) -> Int64? = { FileChangeTime.of($0) }
 
-        /// The number of this node and a function that sends a message, which may be lost; nil for a cluster of one.
+        /// This node's number and a function that sends a message, which may be lost.
+        ///
+        /// It is nil for a single-node cluster.
         package var link: (node: UInt32, send: @Sendable (_ message: [UInt8], _ node: UInt32) -> Void)?
         package var warn: @Sendable (String) -> Void
 
@@ -57,10 +59,10 @@ package final class LocalEventualStore: EventualStore {
         var waiters: [UInt64: Waiter] = [:]
         var flushes: [Waiter] = []
 
-        /// Requests that have no reply yet, including those of committed writes, for which no thread waits.
+        /// The number of requests without a reply, including those of committed writes, for which no thread waits.
         var openRequestCount = 0
 
-        /// The error of every write while the disk refuses records.
+        /// The error that every write throws while the disk refuses records.
         var failure: EvaluationError.Code?
         var isClosed = false
 
@@ -76,7 +78,9 @@ package final class LocalEventualStore: EventualStore {
         }
     }
 
-    /// Messages beyond this size that wait for a step are dropped, and anti-entropy repairs the loss.
+    /// The maximum size of the messages that wait for a step.
+    ///
+    /// Further ones are dropped, and anti-entropy repairs the loss.
     private static let inputBytesLimit = 64 << 20
 
     let configuration: Configuration
@@ -100,7 +104,8 @@ package final class LocalEventualStore: EventualStore {
             configuration.warn("'\(path)' is damaged or ends in an incomplete write; those writes are skipped\(repair)")
         }
         var now = replica.restoredMoment?.now ?? 0
-        // A node does not count its downtime, so a wrong time of day can't expire entries for the whole cluster.
+        // A cluster node does not count its downtime, so that a wrong time of day cannot expire entries for the whole
+        // cluster.
         if configuration.link == nil, let wall = replica.restoredMoment?.wall {
             now += max(0, SystemWallClock().millisecondsSince1970 - wall)
         }
@@ -114,7 +119,7 @@ package final class LocalEventualStore: EventualStore {
         }
     }
 
-    /// Writes what is left to the disk, and ends the thread.
+    /// Writes the remaining records to disk and stops the thread.
     package func close() {
         self.state.withLock { state in
             state.isClosed = true
@@ -139,7 +144,9 @@ package final class LocalEventualStore: EventualStore {
         self.wakeup.signal()
     }
 
-    /// Takes a message of another node; one that this version can't read is dropped.
+    /// Queues a message from another node.
+    ///
+    /// A message that this version cannot read is dropped.
     package func receive(_ bytes: [UInt8], from node: UInt32) {
         guard let message = try? EventualMessage(bytes, now: self.now) else { return }
         let isTaken = self.state.withLock { state in
@@ -156,7 +163,7 @@ package final class LocalEventualStore: EventualStore {
         self.state.withLock { $0.openRequestCount > 0 || $0.replica.isDirty || $0.replica.handoffCount > 0 }
     }
 
-    // MARK: Calls of programs
+    // MARK: Calls from programs
 
     package func open(_ collection: EventualCollection) throws(EvaluationError.Code) -> Int {
         try self.state.withLock { state throws(EvaluationError.Code) in try state.replica.open(collection) }

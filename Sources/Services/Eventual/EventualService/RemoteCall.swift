@@ -2,7 +2,7 @@ internal import Engine
 internal import EventualCore
 internal import FluentSyntax
 
-/// A call of a program that runs outside the cluster, and the encoding of its reply.
+/// A call from a program that runs outside the cluster, and the encoding of its reply.
 package struct RemoteCall: Hashable, Sendable {
     enum Operation: Hashable, Sendable {
         case read([UInt8])
@@ -12,7 +12,7 @@ package struct RemoteCall: Hashable, Sendable {
         case flush
     }
 
-    /// The size of the largest call: a key, a value and some numbers.
+    /// The size of the largest call, which has a key, a value and some numbers.
     package static let bytesLimit = DataLimits.keyBytes + DataLimits.valueBytes + 1_024
 
     let collection: EventualCollection

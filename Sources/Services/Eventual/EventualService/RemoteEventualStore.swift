@@ -14,6 +14,8 @@ package final class RemoteEventualStore: EventualStore {
     /// The collection of the last write since the last flush.
     private let unflushed = Mutex<Int?>(nil)
 
+    /// Creates the store.
+    ///
     /// `send` passes a call to ``EventualNodeService/serve(_:reply:)`` on a node.
     package init(send: @escaping @Sendable ([UInt8]) -> Result<[UInt8], ClusterError>) { self.send = send }
 

@@ -5,7 +5,7 @@ internal import FluentSyntax
 internal import Platform
 internal import Synchronization
 
-/// Serves the eventually consistent data of this process to the worker processes that it has started.
+/// A server that gives worker processes access to the eventually consistent data of the process that started them.
 ///
 /// Each connection has a thread and one call at a time. A frame is four bytes of length and a call or a reply.
 package final class WorkerEventualServer: Sendable {
@@ -24,7 +24,9 @@ package final class WorkerEventualServer: Sendable {
 
     fileprivate static let service = "eventual"
 
-    /// A further connection is closed at once, and its call fails.
+    /// The maximum number of connections.
+    ///
+    /// A further connection is closed immediately, and its call fails.
     private static let connectionsLimit = 1_024
 
     private let listener: ParentSocket
@@ -74,7 +76,9 @@ extension RemoteEventualStore {
     private static let replyBytesLimit = 64 << 20
     private static let idleSockets = Mutex<[StreamSocket]>([])
 
-    /// The data of the node or program that has started this worker process; it connects on first use.
+    /// The store of the node or program that started this worker process.
+    ///
+    /// It connects on first use.
     package static let ofParent: any EventualStore = RemoteEventualStore { call in
         let socket: StreamSocket
         do throws(EnvironmentError) {
@@ -97,7 +101,7 @@ extension StreamSocket {
         return unsafe frame.withUnsafeBytes { (try? unsafe self.write([$0])) != nil }
     }
 
-    /// Returns nil if the connection has ended or the frame is too long.
+    /// Reads a frame, or returns nil if the connection has ended or the frame is too long.
     fileprivate func readFrame(limit: Int) -> [UInt8]? {
         guard let count = self.read(count: 4)?.reversed().reduce(0, { $0 << 8 | Int($1) }), count <= limit else {
             return nil

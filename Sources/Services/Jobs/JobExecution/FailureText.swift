@@ -3,15 +3,17 @@ package import JobsCore
 package import Engine
 package import FluentSyntax
 
-/// Turns what went wrong in a stage into what people read.
+/// A formatter that turns the errors of a stage into human-readable messages.
 package struct FailureText {
     private let source: SourceFile
     private let sight: RecordExcerpt
 
-    /// Records whose values the aggregates of their keys don't take, where they are known.
+    /// The known records whose values the aggregates of their keys rejected.
     var misfits: [MisfitRecord] = []
 
-    /// `sight`: Shows the records of which something is told.
+    /// Creates a formatter.
+    ///
+    /// `sight` provides excerpts of the records that messages mention.
     package init(source: SourceFile, sight: RecordExcerpt = RecordExcerpt([])) {
         self.source = source
         self.sight = sight
@@ -48,7 +50,7 @@ package struct FailureText {
             + ":on-error 'skip leaves such records out\(record)"
     }
 
-    /// The message with the place in the input and the line of the program.
+    /// Returns the error message with the position in the input and the line of the program.
     private func text(of error: EvaluationError, at place: RecordPlace) -> String {
         let line = self.sight.line(of: place)
         let record = line.map { ": \($0.text)" } ?? ""
@@ -65,7 +67,7 @@ package struct FailureText {
         return DiagnosticRenderer(source: self.source).text(diagnostic)
     }
 
-    /// Which record gave the key a value of the wrong type; the first by file and offset.
+    /// Describes the first record, by file and offset, that gave the key a value of the wrong type.
     private func misfit(among group: RecordPlace, _ error: EvaluationError) -> String {
         guard case .typeMismatch = error.code else { return "" }
         let first = self.misfits.filter { $0.group == group }.min { left, right in
@@ -78,13 +80,13 @@ package struct FailureText {
         return "; \(first.value) was emitted for it by the record at \(place)" + (record.isEmpty ? "" : ": \(record)")
     }
 
-    /// A record that was left out: where it is and why.
+    /// Describes the position of a skipped record and the reason.
     static func text(of record: RejectedRecord, _ sight: RecordExcerpt = RecordExcerpt([])) -> String {
         let line = sight.line(of: record.place)
         return "\(self.text(of: record.place, line)): \(record.reason)" + (line.map { " (\($0.text))" } ?? "")
     }
 
-    /// Where a record lies, with its line where that can be found.
+    /// Describes the position of a record, with its line number if that can be found.
     private static func text(of place: RecordPlace, _ line: RecordExcerpt.Line?) -> String {
         if place.isGroup { return place.resource }
         let start = line.map { "line \($0.number) of " } ?? ""
@@ -93,7 +95,7 @@ package struct FailureText {
 }
 
 extension JobFailure {
-    /// What a connector says, by whose fault it is.
+    /// Converts a connector error, deriving the cause from its domain.
     init(_ error: ConnectorError) {
         let cause: Cause =
             switch error.domain {

@@ -5,23 +5,26 @@ internal import Engine
 internal import JobPlan
 internal import WorkerService
 
-/// The two ends of a batch job: its splits are listed, its sinks prepared, then committed or aborted, by the process that
-/// coordinates it.
+/// The source and sinks of a batch job, as the coordinating process uses them to list splits and to prepare, commit or
+/// abort output.
 ///
-/// Each call returns what ``BatchCoordinator`` is to know of it.
+/// Each call returns the input that reports its result to ``BatchCoordinator``.
 struct JobEnds: Sendable {
     let job: CompiledJob
     let endpoints: WorkerEndpoints
 
-    /// Takes what people should know though it doesn't stop the job.
+    /// The receiver of warnings that do not stop the job.
     let note: @Sendable (String) -> Void
 
     var sight: RecordExcerpt { RecordExcerpt([self.endpoints.source]) }
 
-    /// Splits of about this size keep all threads busy to the end, and cost little each.
+    /// The target size of a split, small enough to keep all threads busy to the end and large enough to keep the
+    /// overhead low.
     private static let splitBytes: Int64 = 16 << 20
 
-    /// `places`: The workers that can read a split; nil: all.
+    /// Lists the splits of the source.
+    ///
+    /// `places` returns the workers that can read a split, or nil if all can.
     func listSplits(
         places: (SplitID) -> Set<Int>? = { _ in nil },
         isCancelled: @escaping @Sendable () -> Bool = { false }
@@ -56,7 +59,7 @@ struct JobEnds: Sendable {
         }
     }
 
-    /// Makes the output of these attempts of the last stage visible; dead letters are those of all `outputs`.
+    /// Commits the output of these attempts of the last stage, and the dead letters of all `outputs`.
     func commitSinks(
         _ outputs: [SubtaskAttempt: SubtaskOutput],
         of attempts: [SubtaskAttempt]
@@ -73,9 +76,9 @@ struct JobEnds: Sendable {
         }
     }
 
-    /// Subtasks number the parts of their dead letters, and most have none: those with some are counted from 0.
+    /// Drops the empty dead letter parts, which are the majority, and renumbers the others from 0.
     ///
-    /// One stays in any case, so that the sink is committed.
+    /// At least one part is kept, so that the sink is committed.
     private static func numbered(_ parts: [SinkPart]) -> [SinkPart] {
         let parts = parts.sorted { $0.partition < $1.partition }
         let filled = parts.filter { $0.bytes > 0 }
@@ -90,7 +93,9 @@ struct JobEnds: Sendable {
         return .sinksAborted
     }
 
-    /// What the job did; `failure` is the last one, which doesn't matter if the job finished nevertheless.
+    /// Returns the job's summary.
+    ///
+    /// `failure` is the last failure, which is ignored if the job finished anyway.
     func summary(
         of id: JobID,
         state: JobState,

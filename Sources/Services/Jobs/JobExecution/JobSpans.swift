@@ -2,22 +2,26 @@ internal import JobsCore
 internal import CoreTypes
 internal import Telemetry
 
-/// The spans of a batch job: what its core is told and what it decides begin and end them.
+/// The trace spans of a batch job, which the coordinator's inputs and effects start and end.
 struct JobSpans {
     private var job: OpenSpan?
 
-    /// What the job's own thread is at.
+    /// The span of the effect that the job's own thread is performing.
     private var effect: OpenSpan?
     private var subtasks: [SubtaskAttempt: OpenSpan] = [:]
     private var workers: [WorkerID: OpenSpan] = [:]
 
-    /// Begins that of the job, which lists its input first; without a parent there are none.
+    /// Starts the job's span and the span for listing its input.
+    ///
+    /// Without a parent, no spans are recorded.
     init(_ job: String = "", under parent: SpanParent? = nil) {
         self.job = parent?.begin("job \(job)")
         self.effect = self.job?.begin("list input")
     }
 
-    /// `worker`: The place of the process that an attempt runs in, where there are several.
+    /// Updates the spans for an input.
+    ///
+    /// `worker` is the index of the process that runs the attempt, if there are several.
     mutating func note(_ input: BatchCoordinator.Input, worker: Int? = nil) {
         switch input {
         case .subtaskStarted(let attempt): self.begin(attempt, worker)
@@ -62,12 +66,14 @@ struct JobSpans {
         self.workers[worker] = self.job?.begin("worker \(worker.place)", ["weir.process": .text(process)])
     }
 
-    /// `how` is the way in which its process ended that nobody had ended; nil where somebody had.
+    /// Ends a worker's span.
+    ///
+    /// `how` describes an unexpected exit, and is nil if the worker was stopped deliberately.
     mutating func end(_ worker: WorkerID, how: String?) {
         self.workers.removeValue(forKey: worker)?.end(failure: how.map { "it \($0)" })
     }
 
-    /// Ends all of them with the job.
+    /// Ends the job's span and all that are still open.
     mutating func end(_ summary: JobSummary) {
         for span in self.subtasks.values { span.end(failure: "the job ended before it") }
         self.subtasks = [:]
@@ -79,7 +85,7 @@ struct JobSpans {
 }
 
 extension OpenSpan {
-    /// Ends the span of a job with its figures.
+    /// Ends a job's span and attaches its metrics.
     func end(_ summary: JobSummary) {
         self["weir.state"] = .text(summary.state.rawValue)
         self["weir.input.records"] = .number(summary.inputRecords)

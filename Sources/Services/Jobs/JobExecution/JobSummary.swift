@@ -2,48 +2,55 @@ package import JobsCore
 package import CoreTypes
 internal import WorkerService
 
-/// What a job did, once it has ended.
+/// The result and metrics of a job that has ended.
 package struct JobSummary: Sendable {
     package let id: JobID
     package let name: String
     package let state: JobState
 
-    /// Why it failed, ready to be shown; empty where it didn't.
+    /// The failure message, ready for display, or an empty string if the job did not fail.
     ///
-    /// The message, and where it was a lambda's fault the source line.
+    /// It includes the source line if one of the program's functions caused the failure.
     package let failure: String
 
-    /// Whether it failed because whoever read its output has gone away, as `head` does.
+    /// Whether the job failed because the reader of its output exited, as `head` does.
     package let isReaderGone: Bool
 
-    /// What the input and the output are called: patterns, a path.
+    /// A description of the input, such as file patterns.
+    ///
+    /// `output` describes the output, such as a path.
     package let input: String
     package let output: String
 
-    /// Bytes read of the inputs as they lie on disk.
+    /// The number of input bytes read, as stored on disk.
     package let inputBytes: Int64
     package let inputRecords: Int64
 
-    /// Pairs the map emitted, keys that were reduced, pairs that were written.
+    /// The number of pairs that the map emitted.
     package let mappedPairs: Int64
 
-    /// Rows that went through the shuffle, and their bytes: fewer than pairs where they were combined before.
+    /// The number of rows that went through the shuffle, which is lower than the number of pairs if they were combined
+    /// first.
     package let shuffledRows: Int64
     package let shuffledBytes: Int64
     package let reducedKeys: Int64
     package let outputRecords: Int64
     package let outputBytes: Int64
 
-    /// Bytes of the sorted runs that didn't fit in memory, and how many runs they were.
+    /// The size of the sorted runs that did not fit in memory.
+    ///
+    /// `spilledRuns` is their number.
     package let spilledBytes: Int64
     package let spilledRuns: Int64
 
-    /// Records left out under the policies `skip` and `dead-letter`, and the first five of them with place and reason.
+    /// The number of records skipped under the policies `skip` and `dead-letter`.
+    ///
+    /// `rejectedExamples` has the position and reason of the first five.
     package let rejectedRecords: Int64
     package let rejectedExamples: [String]
     package let elapsed: Duration
 
-    /// What a stream has beside that.
+    /// The additional metrics of a stream.
     package var stream: StreamFigures?
 
     package init(
@@ -93,13 +100,15 @@ package struct JobSummary: Sendable {
     }
 }
 
-/// What a running job has done so far.
+/// The progress of a running job.
 package struct JobSnapshot: Sendable {
     package let id: JobID
     package let name: String
     package let state: JobState
 
-    /// Bytes on disk of all splits, and of those that were read.
+    /// The size of all splits on disk.
+    ///
+    /// `inputBytes` is the size read so far.
     package let totalBytes: Int64
     package let inputBytes: Int64
     package let inputRecords: Int64
@@ -110,15 +119,15 @@ package struct JobSnapshot: Sendable {
     package let progress: JobProgress
     package let elapsed: Duration
 
-    /// What is shown of a batch job over worker processes; nil of others.
+    /// The status of a batch job that runs on worker processes, or nil for other jobs.
     package var batch: BatchStatus?
 
-    /// What a stream has beside that.
+    /// The additional metrics of a stream.
     package var stream: StreamFigures?
 }
 
 extension JobSnapshot {
-    /// Of a job that runs elsewhere, whose figures come when it has ended.
+    /// Creates a snapshot of a job that runs elsewhere, whose metrics arrive only when it ends.
     package init(id: JobID, name: String, state: JobState, elapsed: Duration) {
         self.init(
             id: id,

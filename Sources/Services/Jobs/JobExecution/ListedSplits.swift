@@ -1,11 +1,11 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// What a batch job reads, once its source was listed.
+/// The splits that a batch job reads, as listed by its source.
 struct ListedSplits {
     private let splits: [SplitID: Split]
 
-    /// Bytes on disk.
+    /// The total size on disk in bytes.
     let totalBytes: Int64
 
     init(_ splits: [Split] = []) {
@@ -17,7 +17,7 @@ struct ListedSplits {
 
     var inOrder: [Split] { self.splits.values.sorted { $0.id.rawValue < $1.id.rawValue } }
 
-    /// What the splits are read from, each once.
+    /// The resources that the splits are read from, without duplicates.
     var resources: [String] {
         self.inOrder.reduce(into: []) { if $0.last != $1.resource { $0.append($1.resource) } }
     }

@@ -9,15 +9,15 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// Runs one job in this process: performs what ``BatchCoordinator`` decides.
+/// One job that runs in this process, driven by the decisions of ``BatchCoordinator``.
 ///
-/// Isolation: ``run()`` blocks the calling thread and is called once; everything else from any thread.
+/// Isolation: ``run()`` blocks the calling thread and is called once. Everything else may be called from any thread.
 package final class LocalJob: Sendable {
     private struct State {
         var coordinator: BatchCoordinator
         var splits = ListedSplits()
         var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
-        /// Effects that the job's own thread performs, in order.
+        /// The effects that the job's own thread performs, in order.
         var pending: [BatchCoordinator.Effect] = []
         var worker: Worker?
         var hasStarted = false
@@ -39,8 +39,8 @@ package final class LocalJob: Sendable {
 
     /// Prepares a run.
     ///
-    /// `source` is the program that the job's lambdas come from, for messages; `trace` is where its spans belong; `note` takes
-    /// what people should know though it doesn't stop the job.
+    /// `source` is the program that contains the job's functions, used in error messages. `trace` is the parent of the
+    /// job's spans. `note` receives warnings that do not stop the job.
     package init(
         id: JobID,
         job: CompiledJob,
@@ -62,7 +62,7 @@ package final class LocalJob: Sendable {
 
     /// Runs the job to its end.
     package func run() -> JobSummary {
-        // Before anything can start: whoever cancels then always finds somebody to tell.
+        // Create the worker before anything can start, so that a cancellation always reaches it.
         let worker = Worker(
             job: self.job,
             endpoints: self.endpoints,
@@ -93,7 +93,7 @@ package final class LocalJob: Sendable {
             }
         }
         self.state.withLock { $0.worker }?.join()
-        // The worker reports to this job: each would keep the other.
+        // Break the reference cycle with the worker, which reports to this job.
         self.state.withLock { $0.worker = nil }
         let summary = self.summary()
         self.state.withLock { $0.spans.end(summary) }
@@ -104,7 +104,7 @@ package final class LocalJob: Sendable {
         self.report(.cancelRequested)
     }
 
-    /// Performs an effect that may take its time.
+    /// Performs an effect that may block.
     private func perform(_ effect: BatchCoordinator.Effect) {
         let (splits, outputs) = self.state.withLock { ($0.splits, $0.outputs) }
         switch effect {
@@ -116,9 +116,9 @@ package final class LocalJob: Sendable {
         }
     }
 
-    /// Starts the worker with the first attempt that is to run: it makes all subtasks at once.
+    /// Starts the worker for the first attempt, which creates all subtasks together.
     ///
-    /// One that was cancelled before it starts ends them at once.
+    /// A worker that was cancelled before it starts ends them immediately.
     private func startWorker() {
         let worker = self.state.withLock { state -> Worker? in
             defer { state.hasStarted = true }
@@ -131,7 +131,7 @@ package final class LocalJob: Sendable {
         }
     }
 
-    /// No thread could be started: every subtask fails for the same reason.
+    /// Fails every subtask for the same reason, after no thread could be started.
     private func failSubtasks(_ message: String) {
         for stage in self.job.graph.stages {
             for index in 0..<stage.parallelism {
@@ -171,7 +171,9 @@ package final class LocalJob: Sendable {
 }
 
 extension LocalJob: WorkerReport {
-    /// Steps the core; what concerns subtasks is dispatched at once, the rest is left to the job's thread.
+    /// Steps the coordinator.
+    ///
+    /// Effects on subtasks are dispatched immediately, and the rest are left to the job's thread.
     package func report(_ input: BatchCoordinator.Input) {
         var starts = false
         var cancels = false

@@ -2,31 +2,33 @@ package import ConnectorKit
 internal import CoreTypes
 internal import Engine
 
-/// Finds the line of a record and shows its text, by reading its file again: only once something is told of it.
+/// A lookup of a record's line number and text, which rereads the file only when a message needs them.
 package struct RecordExcerpt: Sendable {
-    /// What the records were read from; empty where they can't be looked at.
+    /// The sources that the records were read from, or none if they cannot be reread.
     private let sources: [any Source]
 
-    /// More than this isn't read to count lines.
+    /// The maximum number of bytes to read in order to count lines.
     private static let byteLimit: Int64 = 64 << 30
 
-    /// Characters of a record that are shown.
+    /// The maximum number of characters shown of a record.
     private static let textLimit = 120
 
-    /// Records of topics have no lines: where one of the sources is a topic, none is looked at.
+    /// Creates a lookup.
+    ///
+    /// If any source is a topic, none is reread, because the records of topics have no lines.
     package init(_ sources: [any Source]) {
         self.sources = sources.contains { $0 is any StreamSource } ? [] : sources
     }
 
     struct Line {
-        /// Counted from 1.
+        /// The line number, starting at 1.
         let number: Int64
 
-        /// Its beginning from the record on, with control characters escaped.
+        /// The start of the record's text, with control characters escaped.
         let text: String
     }
 
-    /// The line in which a record begins; nil where its file can't be read.
+    /// Returns the line on which a record starts, or nil if its file cannot be read.
     func line(of place: RecordPlace) -> Line? {
         guard !place.isGroup, place.offset <= Self.byteLimit else { return nil }
         for source in self.sources {
@@ -59,11 +61,11 @@ package struct RecordExcerpt: Sendable {
             unsafe record.append(contentsOf: text)
             if unsafe text.count < rest.count { break }
         }
-        // Old programs end lines in a carriage return alone.
+        // Files from old programs end lines with only a carriage return.
         return Line(number: 1 + (newlines > 0 ? newlines : carriageReturns), text: Self.shown(record))
     }
 
-    /// Text without what would disturb a terminal, cut to a length that can be read.
+    /// Returns the text with terminal control characters escaped, truncated to a readable length.
     static func shown(_ bytes: [UInt8]) -> String {
         var text = ""
         var count = 0

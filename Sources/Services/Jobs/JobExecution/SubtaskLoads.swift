@@ -1,31 +1,31 @@
-/// How busy each subtask of a job was lately, from how long it had been at work at several moments: a pure value.
+/// The recent utilisation of each subtask of a job, computed from samples of their busy times.
 struct SubtaskLoads {
     private struct Moment {
         var milliseconds: Int64 = 0
 
-        /// Of each subtask, since it was begun.
+        /// The total busy time of each subtask since it started.
         var busyNanoseconds: [Int64] = []
     }
 
     private var newest = Moment()
     private var before = Moment()
 
-    /// So long is what counts as lately, at least.
+    /// The minimum interval between samples.
     private static let periodMilliseconds: Int64 = 1_000
 
-    /// Takes what is known at a moment, in milliseconds of a clock that never goes back.
+    /// Records a sample, taken at a monotonic time in milliseconds.
     mutating func take(_ busyNanoseconds: @autoclosure () -> [Int64], at milliseconds: Int64) {
         guard milliseconds - self.newest.milliseconds >= Self.periodMilliseconds else { return }
         self.before = self.newest
         self.newest = Moment(milliseconds: milliseconds, busyNanoseconds: busyNanoseconds())
     }
 
-    /// Percent of the time for which a subtask was at work.
+    /// Returns the percentage of the last period for which a subtask was busy.
     func percent(of subtask: Int) -> Int64 {
         let time = (self.newest.milliseconds - self.before.milliseconds) * 1_000_000
         guard time > 0, self.newest.busyNanoseconds.indices.contains(subtask) else { return 0 }
         let earlier = self.before.busyNanoseconds.indices.contains(subtask) ? self.before.busyNanoseconds[subtask] : 0
-        // What was lost and is done again counts once, and so a period may have less than nothing.
+        // Lost work that is repeated is counted only once, so the difference for a period can be negative.
         return min(max(100 * (self.newest.busyNanoseconds[subtask] - earlier) / time, 0), 100)
     }
 }

@@ -2,22 +2,25 @@ internal import CoreTypes
 internal import DequeModule
 internal import WireFormat
 
-/// Carries batches of letters from one node to others: in order, at most once, and no faster than they are taken.
+/// The links that carry message batches from one node to the others in order, at most once, and with backpressure.
 ///
-/// Connections of nodes lose what doesn't fit, and what is under way when they break. So frames are numbered, and sent again until
-/// they are confirmed. Each end of a link has a *token*, a new one whenever it knows nothing of the other end. A frame counts only
-/// for the token that it names, so a node that has begun again takes nothing that its last life may have taken.
+/// Connections between nodes drop data when their buffers are full or when they break, so frames are numbered and
+/// resent until they are acknowledged. Each end of a link has a *token*, and creates a new one whenever it has no state
+/// for the other end. A frame is valid only for the token that it names, so a restarted node accepts nothing that its
+/// previous incarnation may have accepted.
 package struct ActorLinks: Sendable {
     package enum Input: Sendable {
         case send([UInt8], to: UInt32)
 
-        /// `hasRoom`: False where this node takes no letters now; they come again.
+        /// A frame has arrived.
+        ///
+        /// `hasRoom` is false if this node cannot accept messages now, in which case they are resent.
         case received(ActorFrame, from: UInt32, hasRoom: Bool)
 
         /// The other nodes that are up.
         case peers([UInt32])
 
-        /// Comes every ``tickMilliseconds``.
+        /// A timer event that occurs every ``tickMilliseconds``.
         case tick
     }
 
@@ -25,52 +28,62 @@ package struct ActorLinks: Sendable {
         case transmit(ActorFrame, to: UInt32)
         case deliver([UInt8])
 
-        /// A node has begun again, or had given this one up: what it was sent may be lost, and its actors are.
+        /// A node has restarted or had declared this node lost.
+        ///
+        /// Its actors are lost, and messages sent to it may be lost too.
         case lost(UInt32)
     }
 
     private struct Link {
         let token: UInt64
 
-        /// The other end's; 0 until it has answered.
+        /// The other end's token, or 0 until it has responded.
         var peer: UInt64 = 0
 
-        /// Those that it had before, whose frames may still be under way.
+        /// The other end's previous tokens, whose frames may still be in flight.
         var retired: [UInt64] = []
 
-        /// Batches that aren't confirmed; the first `sentCount` of them are under way, with `sentBytes`.
+        /// The unacknowledged batches.
+        ///
+        /// The first `sentCount` of them are in flight and total `sentBytes`.
         var batches = Deque<[UInt8]>()
         var sentCount = 0
         var sentBytes = 0
 
-        /// Numbers of the last frame that the other end has confirmed, and of the last that this one has taken.
+        /// The number of the last frame that the other end has acknowledged.
+        ///
+        /// `taken` is the last that this end has accepted.
         var confirmed: UInt64 = 0
         var taken: UInt64 = 0
 
-        /// Bytes of frames that have come since this end said what it has.
+        /// The bytes received since this end last sent an acknowledgement.
         var unconfirmedBytes = 0
 
-        /// Since something was confirmed.
+        /// The number of ticks since the last acknowledgement.
         var tickCount = 0
     }
 
     package static let tickMilliseconds: Int64 = 50
 
-    /// Under way on a link: heartbeats of Raft wait behind them.
+    /// The maximum bytes in flight on a link.
+    ///
+    /// Raft heartbeats have to queue after them.
     private static let windowBytes = 2 << 20
 
-    /// Without progress for so many ticks everything is sent again.
+    /// The number of ticks without progress after which all unacknowledged batches are resent.
     private static let patienceTicks = 6
     private static let retiredLimit = 8
 
     private var links: [UInt32: Link] = [:]
 
-    /// The upper bits of a token are drawn for each life, and the lower ones count.
+    /// The last token created.
+    ///
+    /// Its upper bits are random for each incarnation, and its lower bits are a counter.
     private var lastToken: UInt64
     private static let countBits: UInt64 = 24
     private var effects: [Effect] = []
 
-    /// Of all batches that aren't confirmed.
+    /// The total size of all unacknowledged batches.
     package private(set) var waitingBytes = 0
 
     package init(seed: UInt64) {
@@ -86,7 +99,7 @@ package struct ActorLinks: Sendable {
     package mutating func step(_ input: Input) -> [Effect] {
         switch input {
         case .send(let batch, let node):
-            // Its actors are lost with a node that isn't up.
+            // A batch for a node that is down is dropped, because its actors are lost with it.
             self.change(node) { links, link in
                 link.batches.append(batch)
                 links.waitingBytes += batch.count
@@ -127,7 +140,7 @@ package struct ActorLinks: Sendable {
             return self.confirm(&link, to: node)
         }
         guard !link.retired.contains(frame.sender) else {
-            // A late frame of an earlier life may have taken the place of one that still runs.
+            // A late frame from an earlier incarnation may have displaced the token of one that is still running.
             let dismissal = ActorFrame(sender: link.token, receiver: frame.sender, number: ActorFrame.dismissal)
             return self.effects.append(.transmit(dismissal, to: node))
         }
@@ -169,11 +182,11 @@ package struct ActorLinks: Sendable {
             (link.sentCount, link.sentBytes, link.tickCount) = (0, 0, 0)
             self.pump(&link, to: node)
         }
-        // A link that has nothing to say still finds out that the other end has begun again.
+        // An idle link must also detect that the other end has restarted.
         if isDue || link.peer == 0 || link.unconfirmedBytes > 0 { self.confirm(&link, to: node) }
     }
 
-    /// Sends what the window has room for.
+    /// Sends as many batches as fit in the window.
     private mutating func pump(_ link: inout Link, to node: UInt32) {
         while link.peer != 0, link.sentCount < link.batches.count, link.sentBytes < Self.windowBytes {
             let batch = link.batches[link.sentCount]
@@ -183,7 +196,9 @@ package struct ActorLinks: Sendable {
         }
     }
 
-    /// Every frame says what this end has.
+    /// Sends a frame.
+    ///
+    /// Every frame acknowledges what this end has accepted.
     private mutating func confirm(_ link: inout Link, to node: UInt32, number: UInt64 = 0, _ batch: [UInt8] = []) {
         link.unconfirmedBytes = 0
         let frame = ActorFrame(
@@ -197,24 +212,28 @@ package struct ActorLinks: Sendable {
     }
 }
 
-/// What one end of a link says.
+/// A frame that one end of a link sends to the other.
 package struct ActorFrame: Hashable, Sendable {
-    /// The tokens of both ends; 0 where the receiver's isn't known.
+    /// The sender's token.
+    ///
+    /// `receiver` is the receiver's token, or 0 if it is unknown.
     let sender: UInt64
     let receiver: UInt64
 
-    /// The number of the last frame that the sender has taken.
+    /// The number of the last frame that the sender has accepted.
     var confirmed: UInt64 = 0
 
-    /// From 1; 0 where it has no letters.
+    /// The sequence number, starting at 1, or 0 if the frame carries no messages.
     var number: UInt64 = 0
     package var batch: [UInt8] = []
 
-    /// Instead of a number: the receiver's token counts no more, and it needs a new one.
+    /// A special sequence number, which means that the receiver's token is no longer valid and must be replaced.
     static let dismissal = UInt64.max
     private static let form: UInt8 = 1
 
-    /// `typeCount`: How many types the sender knows; a node that knows fewer takes no letters yet.
+    /// Encodes the frame.
+    ///
+    /// `typeCount` is the number of types that the sender knows, and a node that knows fewer accepts no messages yet.
     package func encoded(for program: String, typeCount: Int) -> [UInt8] {
         var writer = MessageWriter(capacity: 64 + program.utf8.count + self.batch.count)
         writer.write(Self.form)
@@ -225,7 +244,7 @@ package struct ActorFrame: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Nil for what this version can't read.
+    /// Decodes a frame, or returns nil if this version cannot read it.
     package static func read(_ bytes: [UInt8]) -> (program: String, typeCount: Int, frame: ActorFrame)? {
         var reader = MessageReader(bytes)
         guard (try? reader.read(UInt8.self)) == self.form, let program = try? reader.readText(),

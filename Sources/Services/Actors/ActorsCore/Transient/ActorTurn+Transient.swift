@@ -2,12 +2,13 @@ internal import CoreTypes
 package import DataCore
 package import Engine
 
-/// The mailbox in the log of an actor that isn't durable: what clients and durable actors send it.
+/// The handling of a transient actor's mailbox in the log, which holds messages from clients and durable actors.
 extension ActorTurn {
-    /// Whether letters are only taken out of the log, and given to the actor when that counts: so at most once.
+    /// Whether the turn only removes messages from the log and forwards them after it commits, which gives at-most-once
+    /// delivery.
     package var isPassing: Bool { !self.types[self.type].isDurable }
 
-    /// - Returns: False for a letter that ``take(_:by:at:)`` sees to.
+    /// Adds a message to the forwarded batch, or returns false if ``take(_:by:at:)`` must handle it.
     package mutating func pass(_ item: QueueItem, by maker: Will.Maker) -> Bool {
         guard self.isPassing, let letter = try? Letter(item.content) else { return false }
         var will: UInt64?
@@ -46,24 +47,30 @@ extension ActorTurn {
     }
 }
 
-/// A row that has all actors of a type restarted that aren't durable: the log doesn't know them, and their nodes follow it.
+/// A command, stored as a row, to restart all transient actors of a type.
+///
+/// The log does not know these actors, so their nodes watch the log for such rows.
 package struct RestartOrder: Hashable, Sendable {
     package let type: String
 
-    /// The actor that has failed, which is restarted already.
+    /// The actor that failed, which has already been restarted.
     package let exception: ActorAddress?
 
-    /// Nodes that are further behind have lost their actors.
+    /// The lifetime of the row.
+    ///
+    /// Nodes that lag further behind have lost their actors anyway.
     private static let milliseconds: Int64 = 60_000
 
-    /// Beside the rows of supervisors, whose names have no zero byte.
+    /// Returns the operation that stores a command.
+    ///
+    /// It shares the key space of supervisors, whose names contain no zero byte.
     static func operation(for type: String, after failed: ActorAddress) -> DataTransaction.Operation? {
         RestartHistory.key(of: "\0" + type, in: failed.program).map {
             .set($0, failed.encoding, milliseconds: self.milliseconds)
         }
     }
 
-    /// Those that later entries than one have given.
+    /// Returns the commands that were logged after `version`.
     package static func all(of program: String, after version: UInt64, in store: DataStore) -> [Self] {
         guard let space = RestartHistory.key(of: "", in: program)?.space, store.bytes[space] != nil,
             let changes = store.changes.after(version)

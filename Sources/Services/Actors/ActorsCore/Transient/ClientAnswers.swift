@@ -1,12 +1,15 @@
 package import Engine
 
-/// The questions of a process's own client, with the answers that it hasn't taken.
+/// The pending requests of the in-process client, and the replies that it has not collected.
 package struct ClientAnswers: Sendable {
-    /// Most clients wait for an answer before they ask again: that costs no hashing.
+    /// The newest request, kept apart to avoid hashing, because most clients wait for a reply before they send the next
+    /// request.
     private var newest: (question: ActorQuestion, answer: ActorAnswer?)?
     private var older: [ActorQuestion: ActorAnswer?] = [:]
 
-    /// Further answers wait in the log.
+    /// The maximum number of tracked requests.
+    ///
+    /// Replies to further requests are stored in the log.
     private static let limit = 100_000
 
     package init() {}
@@ -17,9 +20,9 @@ package struct ClientAnswers: Sendable {
         self.newest = (question, nil)
     }
 
-    /// The first answer counts.
+    /// Stores a reply unless the request already has one.
     ///
-    /// - Returns: False where the question isn't expected.
+    /// - Returns: False if the request is not being tracked.
     package mutating func add(_ answer: ActorAnswer, to question: ActorQuestion) -> Bool {
         if let newest = self.newest, newest.question == question {
             self.newest = (question, newest.answer ?? answer)
@@ -30,7 +33,7 @@ package struct ClientAnswers: Sendable {
         return true
     }
 
-    /// Nil where it hasn't come.
+    /// Removes and returns the reply to a request, or returns nil if it has not arrived.
     package mutating func take(_ question: ActorQuestion) -> ActorAnswer? {
         if let newest = self.newest, newest.question == question {
             if newest.answer != nil { self.newest = nil }

@@ -1,11 +1,12 @@
 internal import DequeModule
 package import Engine
 
-/// Decides which lane of a program has its next round, and keeps what comes for lanes meanwhile.
+/// A scheduler that decides which shard of a program runs the next round, and queues the input of shards until then.
 ///
-/// Lanes don't belong to threads: whoever has written to an idle lane runs it next, which spares waking another thread.
+/// Shards are not bound to threads. A thread that has written to an idle shard runs it next, which avoids waking
+/// another thread.
 package struct LaneSchedule: Sendable {
-    /// A lane that somebody has for itself until ``end(_:_:)``.
+    /// A shard and its input, held exclusively by one thread until ``end(_:_:)``.
     package struct Round: Sendable {
         package let lane: Int
         package let inputs: [TransientActors.Input]
@@ -13,7 +14,7 @@ package struct LaneSchedule: Sendable {
         package let events: [TaskEvent]
     }
 
-    /// How a lane is doing behind a round.
+    /// The status of a shard after a round.
     package struct Status: Sendable {
         package fileprivate(set) var hasWork = false
         fileprivate var isIdle = true
@@ -31,7 +32,9 @@ package struct LaneSchedule: Sendable {
         var status = Status()
         var isTaken = false
 
-        /// Its rounds so far, and the batches of the one that hasn't ended.
+        /// The number of rounds so far.
+        ///
+        /// `takenBatches` has the batches of the round in progress.
         var roundCount = 0
         var takenBatches: [[UInt8]] = []
 
@@ -43,25 +46,31 @@ package struct LaneSchedule: Sendable {
 
     private var lanes: [Lane]
 
-    /// Tasks that have not started; the next round of any lane takes them, so a long clause delays none.
+    /// The tasks that have not started.
+    ///
+    /// The next round of any shard takes them, so a long clause delays none of them.
     private var newTasks = Deque<TaskRequest>()
 
-    /// Tasks wait until the lanes know on which nodes the actors live.
+    /// Whether the shards know which nodes host the actors.
+    ///
+    /// Tasks wait until they do.
     private var knowsHomes = false
     private static let tasksPerRound = 32
 
-    /// Where the search for a free lane begins, so that each gets its turn.
+    /// The index at which the search for a free shard starts, which rotates for fairness.
     private var next = 0
     package private(set) var takenCount = 0
 
-    /// Of the letters that wait for a round, and of those that wait behind a clause.
+    /// The size of the messages that wait for a round.
+    ///
+    /// `heldBytes` is the size of those that are blocked by a waiting clause.
     private var queuedBytes = 0
     private var heldBytes = 0
     package private(set) var roundCount: UInt64 = 0
 
     private static let crowdBytes = ActorLimits.waitingBytes / 8
 
-    /// A batch that is shorter takes the next one in.
+    /// The size below which a batch is merged with the next one.
     private static let shortBytes = 16 << 10
 
     package init(laneCount: Int) { self.lanes = Array(repeating: Lane(), count: laneCount) }
@@ -80,10 +89,12 @@ package struct LaneSchedule: Sendable {
 
     package var waitingBytes: Int { self.queuedBytes + self.heldBytes }
 
-    /// Whether the top level has to wait, so that actors have room for their letters.
+    /// Whether the top level must wait, to leave capacity for the messages that actors send.
     package var isCrowded: Bool { self.waitingBytes > Self.crowdBytes }
 
-    /// Whether letters may come from the log and from other nodes: answers are among them, which shorten backlogs.
+    /// Whether messages from the log and from other nodes are accepted.
+    ///
+    /// These include replies, which shorten backlogs.
     package var hasRoom: Bool { self.queuedBytes <= Self.crowdBytes && self.waitingBytes <= ActorLimits.waitingBytes }
 
     package mutating func add(_ batch: [UInt8], to lane: Int) {
@@ -97,7 +108,7 @@ package struct LaneSchedule: Sendable {
         }
     }
 
-    /// Adds a letter of the top level, unless that has to wait.
+    /// Adds a message from the top level, or returns false if the top level must wait.
     package mutating func offer(_ row: Bytes, to lane: Int) -> Bool {
         guard !self.isCrowded else { return false }
         self.queuedBytes += row.count
@@ -110,12 +121,13 @@ package struct LaneSchedule: Sendable {
         return true
     }
 
-    /// Those that a lane doesn't have yet when it has had so many rounds: one may be taken, and not begun.
+    /// Returns the batches that a shard has not seen after `roundCount` rounds, including those of a round that was
+    /// taken but has not started.
     package func batches(of lane: Int, after roundCount: Int) -> [[UInt8]] {
         (self.lanes[lane].roundCount > roundCount ? self.lanes[lane].takenBatches : []) + self.lanes[lane].batches
     }
 
-    /// `lane`: Nil for all.
+    /// Queues an input for one shard, or for all shards if `lane` is nil.
     package mutating func add(_ input: TransientActors.Input, to lane: Int? = nil) {
         if case .homes(let homes) = input, homes != .unknown { self.knowsHomes = true }
         for place in self.lanes.indices where lane == nil || place == lane { self.lanes[place].inputs.append(input) }
@@ -130,14 +142,17 @@ package struct LaneSchedule: Sendable {
     /// Removes the tasks that have not started.
     package mutating func takeNewTasks() -> [TaskRequest] { Array(exchange(&self.newTasks, with: [])) }
 
-    /// Lanes get a round whose time has come.
+    /// Makes the shards whose deadline has passed runnable.
     package mutating func pass(to now: Int64) {
         for lane in self.lanes.indices where self.lanes[lane].status.deadline.map({ $0 <= now }) == true {
             (self.lanes[lane].status.hasWork, self.lanes[lane].status.deadline) = (true, nil)
         }
     }
 
-    /// `isBrief`: For a thread with other duties, which takes only a lane that has nothing but new letters.
+    /// Takes the next runnable shard.
+    ///
+    /// If `isBrief` is true, the calling thread has other work and takes only a shard that has nothing but new
+    /// messages.
     package mutating func take(isBrief: Bool) -> Round? {
         for offset in self.lanes.indices {
             let lane = (self.next + offset) % self.lanes.count

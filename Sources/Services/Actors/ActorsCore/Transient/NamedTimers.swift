@@ -1,7 +1,7 @@
 package import Engine
 internal import HeapModule
 
-/// The named timers of the transient actors of a lane.
+/// The named timers of a shard's transient actors.
 ///
 /// A timer stays here after it has fired, until its actor receives it, so that it can still be replaced or cancelled.
 struct NamedTimers {
@@ -12,7 +12,7 @@ struct NamedTimers {
         let remainingMilliseconds: Int64
     }
 
-    /// An entry of the queue, which is obsolete if the timer of its name has another number.
+    /// A queue entry, which is obsolete if the timer with that name has a different number.
     struct Alarm: Comparable {
         let time: Int64
         let number: Int64
@@ -33,7 +33,7 @@ struct NamedTimers {
     private var count = 0
     private(set) var byteCount = 0
 
-    /// The memory of a timer besides its name and its message.
+    /// The memory that a timer uses in addition to its name and its message.
     private static let overheadBytes = 384
 
     /// Obsolete alarms are removed when they outnumber the timers by this many.
@@ -84,7 +84,7 @@ struct NamedTimers {
 
     private func isCurrent(_ alarm: Alarm) -> Bool { self.timers[alarm.actor]?[alarm.name]?.number == alarm.number }
 
-    /// Keeps the first alarm current, because a program does not end while a lane has one.
+    /// Removes obsolete alarms from the front of the queue, because a program does not end while a shard has an alarm.
     private mutating func dropObsoleteAlarms() {
         if self.alarms.count > 2 * self.count + Self.obsoleteLimit {
             self.alarms = Heap(self.alarms.unordered.filter(self.isCurrent))
@@ -98,7 +98,7 @@ extension TransientActors {
         guard case .set(let name, let content, let milliseconds) = change else {
             return self.namedTimers.cancel(change.name, of: actor)
         }
-        // The present millisecond has already begun.
+        // Round up, because part of the current millisecond has already elapsed.
         let time = self.moment.now + min(milliseconds, Int64.max / 2) + 1
         self.namedTimers.set(name, of: actor, content: content, at: time, number: self.makeNumber())
     }

@@ -1,26 +1,31 @@
 internal import DequeModule
 internal import Engine
 
-/// What a lane knows of an actor besides its state; most actors have none of it.
+/// The runtime data that a shard keeps for an actor in addition to its state.
 ///
-/// Isolation: its lane.
+/// Most actors need none.
+///
+/// Isolation: its shard.
 final class Resident {
-    /// Why the letters of an actor wait.
+    /// The reason why an actor's messages are blocked.
     enum Hold {
-        /// It isn't here, and may be soon: its spawn, its state, or the news that it is this node's, can be overtaken.
+        /// The actor is not here but may arrive soon, because messages can overtake its spawn, its state or its
+        /// assignment to this node.
         case expected(until: Int64)
         indirect case waiting(Waiting)
 
-        /// Its clause has failed, and its supervisor decides.
+        /// The actor's clause has failed, and its supervisor is deciding.
         indirect case judged(Judgement)
     }
 
-    /// A message that a clause works on.
+    /// A message that a clause is handling.
     struct Delivery {
         let content: [UInt8]
         var envelope = Envelope()
 
-        /// Its span, where it belongs to a trace, and when that began.
+        /// The message's span, if it belongs to a trace.
+        ///
+        /// `began` is the span's start time.
         var span: TracedStep?
         var began: Int64 = 0
     }
@@ -29,22 +34,22 @@ final class Resident {
         let delivery: Delivery
         let clause: WaitingClause
 
-        /// The number of its question, or the ticket of its transaction.
+        /// The number of the clause's request, or the ticket of its transaction.
         let number: Int64
 
-        /// Whom it has asked, where that is an actor in memory.
+        /// The receiver of the request, if it is a transient actor.
         var receiver: TransientID?
 
-        /// Since when it waits for an answer; nil for the log, which always says something.
+        /// The time at which the wait for a reply started, or nil when waiting for the log, which always responds.
         var since: Int64?
 
-        /// When it looks for a circle next, or gives up.
+        /// The time of the next deadlock check or of the timeout.
         var dueTime = Int64.max
 
-        /// What it has waited for, once that is there.
+        /// The result that the clause waited for, once it has arrived.
         var news: ClauseNews?
 
-        /// What it has had committed.
+        /// The reads and writes that the clause has submitted for commit.
         var work: DataWork?
     }
 
@@ -52,7 +57,8 @@ final class Resident {
         let error: [UInt8]
         let reason: String
 
-        /// What the supervisor wants, and the ticket of that; nil until it has decided.
+        /// The turn that carries out the supervisor's verdict and its commit ticket, or nil until the supervisor has
+        /// decided.
         var verdict: (turn: ActorTurn, ticket: Int64)?
     }
 
@@ -63,31 +69,35 @@ final class Resident {
 
     var hold: Hold?
 
-    /// Letters that came while it was held.
+    /// The messages that arrived while the actor was blocked.
     var backlog = Deque<TransientLetter>()
 
-    /// So many at its front came by way of the node that it has left.
+    /// The number of messages at the front of the backlog that were forwarded by the actor's previous node.
     var passedOnCount = 0
 
-    /// Replies among them that its clause may still wait for, by question, and those that it has taken.
+    /// The replies in the backlog that the clause may still wait for, by request number.
+    ///
+    /// `taken` has those that it has consumed.
     var early: [Int64: [UInt8]] = [:]
     var taken: Set<Int64> = []
 
-    /// Questions among them, and those of these that nobody waits for any more.
+    /// The requests in the backlog.
+    ///
+    /// `withdrawn` has those whose callers no longer wait.
     var asked: Set<Int64> = []
     var withdrawn: Set<Int64> = []
 
-    /// Whether it is in line to go on.
+    /// Whether the actor is queued to resume.
     var isReady = false
     var watchers: [Watcher] = []
 
-    /// Actors in memory that it watches.
+    /// The transient actors that this actor watches.
     var watched: Set<TransientID> = []
 
-    /// What it was spawned with, for supervisors that restart it.
+    /// The state that the actor was spawned with, which supervisors restore on restart.
     var first: [UInt8]?
 
-    /// Whether `distribute-state` has kept something of it.
+    /// Whether `distribute-state` has stored a value for the actor.
     var hasCopy = false
 
     var isHeld: Bool { self.hold != nil || !self.backlog.isEmpty }

@@ -1,30 +1,38 @@
 package import Engine
 internal import WireFormat
 
-/// What a letter to an actor that isn't durable says, where that is more than a plain message.
+/// The decoded content of a message to a transient actor, which may be a control signal instead of a plain message.
 package enum Signal: Hashable, Sendable {
-    /// As it would lie in the mailbox of a durable actor; a watcher from the log has a ``Will`` with this number.
+    /// An item as it would appear in a durable actor's mailbox.
+    ///
+    /// For a watcher from the log, the number identifies its ``Will``.
     case letter(Letter, will: UInt64? = nil)
 
-    /// An actor has ended that the receiver watches.
+    /// An actor that the receiver watches has ended.
     case down(TransientID, reason: String)
 
-    /// Each of these waits for the next one, and the last for the receiver; the first has asked this question.
+    /// A deadlock probe.
+    ///
+    /// Each actor in `path` waits for the next and the last waits for the receiver. The first sent the given request.
     case probe(question: Int64, path: [TransientID])
 
-    /// Whoever has asked this question doesn't wait any more.
+    /// The caller of this request no longer waits for a reply.
     case withdrawal(question: Int64)
 
-    /// A letter that came to the node which the receiver is leaving.
+    /// A message forwarded by the node that the receiver is leaving.
     case passedOn([UInt8], isSignal: Bool)
 
-    /// The receiver itself, behind those.
+    /// The migrating receiver itself, which follows its forwarded messages.
     case arrival(Luggage)
 
-    /// A named timer of the receiver has fired. It never leaves its lane.
+    /// A named timer of the receiver has fired.
+    ///
+    /// This signal never leaves its shard.
     case timer(name: [UInt8], number: Int64)
 
-    /// A longer circle isn't found: its actors wait until their time is over.
+    /// The maximum length of a detectable deadlock cycle.
+    ///
+    /// Actors in a longer cycle wait until they time out.
     static let pathLimit = 64
 
     private enum Tag {
@@ -37,7 +45,9 @@ package enum Signal: Hashable, Sendable {
         static let timer: UInt8 = 6
     }
 
-    /// Messages without an envelope stay plain, and take the fast way.
+    /// Encodes the signal for a receiver.
+    ///
+    /// Messages without an envelope stay plain and take the fast path.
     package func letter(to receiver: TransientID) -> TransientLetter {
         var writer = MessageWriter()
         switch self {
@@ -82,7 +92,7 @@ package enum Signal: Hashable, Sendable {
         return TransientLetter(to: receiver, writer.bytes, isSignal: true)
     }
 
-    /// Nil for what can't be read, or names a type beyond `typeCount`.
+    /// Decodes a signal, or returns nil if it is malformed or names a type beyond `typeCount`.
     package init?(_ letter: TransientLetter, typeCount: Int) {
         guard letter.isSignal else {
             self = .letter(.message(letter.content))
@@ -137,10 +147,10 @@ extension Signal {
         }
     }
 
-    /// The number of the question that it replies to.
+    /// The number of the request that this signal replies to.
     package var question: Int64? { self.content.flatMap { NumberedReply($0)?.question } }
 
-    /// The number of the question that it asks.
+    /// The request number, if this signal is itself a request.
     package var ownQuestion: Int64? { self.content.flatMap { NumberedReply.question(askedBy: $0) } }
 }
 

@@ -5,7 +5,7 @@ package import Engine
 internal import FluentSyntax
 internal import HeapModule
 
-/// Letters that the lane doesn't give out by itself, and what clauses leave to be done.
+/// The delivery of messages that the shard does not deliver itself, and the effects of clauses.
 extension TransientActors {
     package mutating func deliver(_ letter: TransientLetter) {
         let actor = letter.receiver
@@ -42,7 +42,7 @@ extension TransientActors {
         self.heldBytes += letter.byteCount
     }
 
-    /// Lets an actor do its next thing.
+    /// Runs an actor's next step.
     mutating func advance(_ actor: TransientID) {
         guard let resident = self.residents[actor] else { return }
         resident.isReady = false
@@ -55,7 +55,8 @@ extension TransientActors {
         self.settle(actor)
     }
 
-    /// The next letter that hasn't been taken by a clause which waited for it, and that somebody still wants taken.
+    /// Removes and returns the next message of the backlog, skipping replies that a clause has consumed and requests
+    /// that were withdrawn.
     mutating func takeFromBacklog(_ resident: Resident) -> Signal? {
         while let letter = resident.backlog.popFirst() {
             self.heldBytes -= letter.byteCount
@@ -71,7 +72,7 @@ extension TransientActors {
         return nil
     }
 
-    /// Tells the lane whether an actor is held, and puts it in line where it has letters left.
+    /// Updates the shard's record of whether an actor is blocked, and queues the actor if it has messages left.
     mutating func settle(_ actor: TransientID) {
         guard let resident = self.residents[actor] else { return }
         self.lane.hold(actor, resident.isHeld)
@@ -83,7 +84,7 @@ extension TransientActors {
         if !exchange(&resident.isReady, with: true) { self.ready.append(actor) }
     }
 
-    /// Gives a letter to an actor that isn't held.
+    /// Delivers a message to an actor that is not blocked.
     private mutating func open(_ signal: Signal, for actor: TransientID) {
         if case .timer(let name, _) = signal {
             guard let content = self.timerMessage(signal, of: actor) else { return }
@@ -96,7 +97,7 @@ extension TransientActors {
         case .letter(.watch(let watcher), let will): self.add(Resident.Watcher(address: watcher, will: will), to: actor)
         case .letter(.restart, _): self.restart(actor)
         case .down(let other, let reason):
-            // It was told already where the other's node was missed.
+            // The actor has already been notified if the other actor's node was reported lost.
             guard self.residents[actor]?.watched.remove(other) != nil else { return }
             self.settle(actor)
             self.give(ActorMessage.down(self.address(of: other), reason: reason), Envelope(), to: actor)
@@ -113,7 +114,7 @@ extension TransientActors {
         self.conclude(self.lane.give(content, to: actor, isTraced: delivery.span != nil), delivery, of: actor)
     }
 
-    // MARK: What comes of clauses
+    // MARK: Clause outcomes
 
     mutating func conclude(_ outcome: ClauseOutcome?, _ delivery: Resident.Delivery, of actor: TransientID) {
         var delivery = delivery
@@ -126,7 +127,7 @@ extension TransientActors {
             }
             if deeds.step.stops { self.end(actor, "stopped") }
         case .failed(let error, let value):
-            // The program's actors are being ended.
+            // The program's actors are shutting down.
             guard error.code != .cancelled else { return }
             return self.fail(delivery, of: actor, error, value)
         case .waits(let deeds, let wait, let clause):
@@ -145,7 +146,8 @@ extension TransientActors {
     mutating func carryOut(_ deeds: ClauseDeeds, _ delivery: inout Resident.Delivery, of actor: TransientID) {
         let step = deeds.step
         for line in step.lines { self.effects.append(.line(line)) }
-        // New actors are there before somebody writes to them, and are watched before that ends them.
+        // Spawns and watches come before sends, so that a new actor exists before it gets a message, and is watched
+        // before a message can end it.
         for spawn in step.spawned {
             if let new = self.id(of: spawn.address) {
                 self.send(.letter(.spawn(spawn.state)), to: new)
@@ -163,7 +165,7 @@ extension TransientActors {
         }
         for change in step.timers { self.apply(change, of: actor) }
         for answer in deeds.answers { self.effects.append(.answer(answer.question, .value(answer.content))) }
-        // What a clause sends behind a wait has spans of what is left.
+        // Messages that the clause sends after a wait share the remaining span budget.
         if !step.sends.isEmpty { delivery.envelope.spanBudget = max(1, delivery.envelope.spanBudget / 2) }
         if let copy = step.copies.last, let key = self.copyKey(of: actor) {
             self.resident(actor).hasCopy = true
@@ -175,7 +177,8 @@ extension TransientActors {
         self.address(of: actor).dataKey.flatMap { DataKey(ActorAddress.copySpace(of: self.program), $0.key) }
     }
 
-    /// A message is used up: whoever asked is told why there is no answer; if nobody did, it becomes a dead letter.
+    /// Reports a consumed message's failure to the caller, or keeps the message as a dead letter if no caller waits for
+    /// a reply.
     mutating func refuse(_ delivery: Resident.Delivery, to actor: TransientID, _ reason: String) {
         let address = self.address(of: actor)
         let content = NumberedReply(delivery.content)?.message ?? delivery.content
@@ -202,7 +205,7 @@ extension TransientActors {
 
     mutating func send(_ signal: Signal, to actor: TransientID) { self.lane.send(signal.letter(to: actor).row) }
 
-    /// To any actor.
+    /// Sends a message to a transient or durable actor.
     mutating func post(_ letter: Letter, to address: ActorAddress, after milliseconds: Int64 = 0) {
         if let actor = self.id(of: address) { return self.send(.letter(letter), to: actor) }
         guard let key = address.dataKey else { return self.note("can't write to \(address.type): its key is too long") }
@@ -211,7 +214,7 @@ extension TransientActors {
 
     private mutating func send(_ message: ActorMessage, _ envelope: Envelope, after milliseconds: Int64) {
         switch message.target {
-        // The log keeps the timers of durable actors.
+        // Delayed messages for durable actors are stored in the log.
         case .actor(let address) where milliseconds == 0 || self.id(of: address) == nil:
             var envelope = envelope
             envelope.isForeign = message.leaves(self.program)
@@ -219,17 +222,17 @@ extension TransientActors {
         case .client(let question) where milliseconds == 0:
             self.effects.append(.answer(question, .value(message.content)))
         default:
-            // The present millisecond has begun already.
+            // Round up, because part of the current millisecond has already elapsed.
             let time = self.moment.now + min(milliseconds, Int64.max / 2) + 1
             self.timers.insert(Timer(time: time, number: self.makeNumber(), message: message, envelope: envelope))
             self.timerBytes += message.content.count + Self.timerOverheadBytes
         }
     }
 
-    /// What a timer costs besides its message.
+    /// The memory that a timer uses in addition to its message.
     private static var timerOverheadBytes: Int { 256 }
 
-    /// Of a round.
+    /// The maximum number of timers fired in one round.
     private static var firedLimit: Int { 10_000 }
 
     package mutating func fireTimers() {

@@ -3,20 +3,23 @@ internal import DequeModule
 internal import Engine
 internal import FluentSyntax
 
-/// How actors begin, are watched, fail and end.
+/// The lifecycle of transient actors, which covers starting, watching, failing and ending.
 extension TransientActors {
-    /// For so long letters wait for an actor that should be here: nodes hear of each other far sooner.
+    /// The time for which messages wait for an actor that should be on this node.
+    ///
+    /// Nodes normally learn of changes much sooner.
     private static var graceMilliseconds: Int64 { 1_000 }
     private static var endedLimit: Int { 4_096 }
     private static var goneReason: String { "there is no such actor any more" }
 
     func isOwn(_ actor: TransientID) -> Bool { self.lane.homes.node(of: actor, self.types) == self.lane.homes.itself }
 
-    // MARK: Beginning
+    // MARK: Starting
 
-    /// For an actor that isn't there: begins it, lets the letter wait for it, or turns the letter away.
+    /// Handles a message for an absent actor by starting the actor, holding the message until it arrives, or rejecting
+    /// the message.
     ///
-    /// - Returns: Whether it is there now.
+    /// - Returns: Whether the actor now exists.
     mutating func admit(_ actor: TransientID, for signal: Signal) -> Bool {
         guard self.lane.homes.node(of: actor, self.types) != nil else {
             self.turnAway(signal, from: actor, Will.reason)
@@ -41,7 +44,7 @@ extension TransientActors {
         self.heldBytes += letter.byteCount
     }
 
-    /// Holds the letters of an actor that isn't here.
+    /// Holds the messages of an actor that has not arrived on this node.
     @discardableResult
     mutating func expect(_ actor: TransientID, until end: Int64) -> Resident {
         let resident = self.resident(actor)
@@ -90,11 +93,11 @@ extension TransientActors {
         }
     }
 
-    /// An actor that was expected hasn't come.
+    /// Stops waiting for an expected actor that has not arrived.
     mutating func giveUp(on actor: TransientID, _ resident: Resident) {
         let reason = self.isOwn(actor) ? Self.goneReason : "it isn't on the node that its sender knows"
         self.release(actor, resident)
-        // It begins anew.
+        // An actor whose key this node owns restarts with its initial state.
         guard !self.isOwn(actor) || self.types[actor.type].placement == .anywhere else { return self.settle(actor) }
         self.lane.remove(actor)
         self.namedTimers.removeAll(of: actor, at: self.moment.now)
@@ -120,7 +123,7 @@ extension TransientActors {
         guard resident.watchers.contains(where: { $0.address == watcher.address }) else {
             return resident.watchers.append(watcher)
         }
-        // It is told once.
+        // A watcher is notified only once.
         if let will = self.willKey(of: watcher) { self.effects.append(.write([.remove(will)])) }
     }
 
@@ -140,7 +143,9 @@ extension TransientActors {
 
     // MARK: Ending
 
-    /// Letters that it has left find no actor, or begin the next one of its key.
+    /// Ends an actor.
+    ///
+    /// Its remaining messages are rejected, or start a new actor with the same key.
     mutating func end(_ actor: TransientID, _ reason: String) {
         self.lane.remove(actor)
         self.remember(ended: actor)
@@ -160,7 +165,7 @@ extension TransientActors {
         if self.ended.order.count > Self.endedLimit { self.ended.all.remove(self.ended.order.removeFirst()) }
     }
 
-    /// Tells whoever watches or waits for actors that are out of reach.
+    /// Notifies the actors and tasks that watch or wait for unreachable actors.
     mutating func lose(because reason: String, _ isLost: (TransientID) -> Bool) {
         self.failTasks(awaiting: isLost, because: reason)
         for (actor, resident) in self.residents.sorted(by: { TransientID.precedes($0.key, $1.key) }) {
@@ -188,7 +193,7 @@ extension TransientActors {
         self.settle(actor)
     }
 
-    /// Has supervisors decide as they do for durable actors: the log counts the restarts of all nodes.
+    /// Runs the supervisors in the same way as for durable actors, so that the log counts restarts across all nodes.
     mutating func judge(_ actor: TransientID, _ resident: Resident, _ judgement: Resident.Judgement) {
         guard judgement.verdict == nil, let state = self.lane.state(of: actor) else { return }
         var record = ActorRecord(version: self.types[actor.type].version, state: state)
@@ -206,7 +211,7 @@ extension TransientActors {
         self.effects.append(.commit(ticket: ticket, turn.transaction()))
     }
 
-    /// Does what the supervisor wants, unless others have changed what it went by.
+    /// Applies the supervisor's verdict, or asks for a new one if the data on which it was based has changed.
     mutating func enforce(
         _ judgement: Resident.Judgement,
         on actor: TransientID,
@@ -228,7 +233,7 @@ extension TransientActors {
         self.settle(actor)
     }
 
-    /// Gives an actor the state that it had first.
+    /// Resets an actor to its initial state.
     mutating func restart(_ actor: TransientID) {
         do throws(EvaluationError) {
             var state = self.residents[actor]?.first ?? []

@@ -3,7 +3,7 @@ internal import DequeModule
 internal import Engine
 internal import FluentSyntax
 
-/// All that an actor takes along to another node, besides its letters.
+/// The data that a migrating actor takes to another node, apart from its messages.
 package struct Luggage: Hashable, Sendable {
     let state: [UInt8]
     var first: [UInt8]?
@@ -12,36 +12,40 @@ package struct Luggage: Hashable, Sendable {
     var timers: [NamedTimers.Portable] = []
 }
 
-/// What a lane keeps for a while behind each change of who has which keys.
+/// The state that a shard keeps temporarily after each change of key ownership.
 struct Removals {
-    /// Homes from before the changes.
+    /// The key assignments from before the recent changes.
     var formerHomes: [TransientHomes] = []
 
-    /// Until when actors may come from there.
+    /// The time until which actors may still arrive from their former nodes.
     var end = Int64.min
 
-    /// Until when letters that come here for keys which have left are late, and not early.
+    /// The time until which messages for keys that have left this node are treated as late rather than early.
     var lateEnd = Int64.min
 
-    /// Actors that have stopped here, and when they leave.
+    /// The actors that have stopped on this node.
+    ///
+    /// `departure` is the time at which they are sent.
     var leaving: [(actor: TransientID, luggage: Luggage)] = []
     var departure: Int64?
 }
 
-/// Keyed actors and singletons follow their keys (`docs/decisions/0083-actors-in-memory-follow-their-keys.md`).
+/// The migration of keyed actors and singletons, which follow their keys
+/// (`docs/decisions/0083-actors-in-memory-follow-their-keys.md`).
 ///
-/// The old node stops an actor, and passes its letters on, also those of senders who hear of the change later. The state goes
-/// last. The new node holds all letters until that has come, and gives out first what was passed on.
+/// The old node stops an actor and forwards its messages, including those from senders that learn of the change late.
+/// It sends the state last. The new node holds all messages until the state arrives, and delivers the forwarded ones
+/// first.
 extension TransientActors {
-    /// For so long the old node waits for the letters of senders that are behind.
+    /// The time for which the old node waits for messages from senders that have not seen the change.
     package static var lingerMilliseconds: Int64 { 300 }
 
-    /// For so long the new node waits for a state, from the change or from the last one that came.
+    /// The time for which the new node waits for a state, measured from the change or from the last state that arrived.
     package static var arrivalMilliseconds: Int64 { 1_500 }
     private static var formerHomesLimit: Int { 8 }
     private static var movedReason: String { "it has moved to another node meanwhile" }
 
-    /// Nodes have come or gone.
+    /// Applies a new key assignment after nodes have joined or left.
     mutating func move(to homes: TransientHomes) {
         let (before, types) = (self.lane.homes, self.types)
         self.lane.use(homes)
@@ -61,7 +65,7 @@ extension TransientActors {
                 types[actor.type].placement != .anywhere
             else { continue }
             if !self.isOwn(actor) {
-                // Should the key come back, its letters would be older than some that were taken.
+                // If the key returned, these messages would be older than some that were already handled.
                 if before.node(of: actor, types) == homes.itself { self.giveUp(on: actor, resident) }
             } else if self.lane.state(of: actor) != nil || !self.mayArrive(actor) {
                 self.release(actor, resident)
@@ -75,7 +79,9 @@ extension TransientActors {
         return self.removals.formerHomes.map { $0.node(of: actor, self.types) }
     }
 
-    /// Whether its state may be on the way; a node that had lost touch doesn't know who had it.
+    /// Returns whether the actor's state may be in transit.
+    ///
+    /// A node that was disconnected does not know the previous owner.
     func mayArrive(_ actor: TransientID) -> Bool {
         let homes = self.lane.homes
         return self.formerNodes(of: actor).contains { node in
@@ -83,9 +89,9 @@ extension TransientActors {
         }
     }
 
-    /// Whether its key has just left this node, which has had it for a while.
+    /// Returns whether the actor's key has just left this node after a stable period here.
     ///
-    /// Behind two changes in quick succession nobody knows which letters are the older ones.
+    /// After two changes in quick succession, the order of the messages can no longer be determined.
     func isLeaving(_ actor: TransientID) -> Bool {
         guard self.moment.now < self.removals.lateEnd || self.removals.departure != nil else { return false }
         let nodes = self.formerNodes(of: actor)
@@ -109,7 +115,7 @@ extension TransientActors {
         var luggage = Luggage(state: state)
         luggage.timers = self.namedTimers.removeAll(of: actor, at: self.moment.now)
         if let resident {
-            // A clause can't be taken along.
+            // A suspended clause cannot be migrated.
             if case .waiting(let waiting) = resident.hold { self.refuse(waiting.delivery, to: actor, Self.movedReason) }
             self.release(actor, resident)
             (luggage.first, luggage.hasCopy) = (resident.first, resident.hasCopy)
@@ -134,13 +140,15 @@ extension TransientActors {
         guard let will = self.willKey(of: watcher), let mailbox = self.address(of: actor).dataKey else {
             return self.passOn(.letter(letter), to: actor)
         }
-        // The node that takes it out of the log makes its own will.
+        // The node that removes the watch request from the log writes its own failure notice.
         self.effects.append(.write([.remove(will), .append(mailbox, letter.encoded, milliseconds: 0)]))
     }
 
-    /// `isBusy`: Letters wait, which may be for them: then they stay a little longer.
+    /// Sends the leaving actors to their new nodes when they are due.
     ///
-    /// - Returns: Whether their time had come.
+    /// If `isBusy` is true, they stay a little longer, because queued messages may be for them.
+    ///
+    /// - Returns: Whether they were due.
     @discardableResult
     mutating func sendLeavingActors(isBusy: Bool = false) -> Bool {
         guard let time = self.removals.departure, time + (isBusy ? Self.lingerMilliseconds : 0) <= self.moment.now
@@ -154,10 +162,10 @@ extension TransientActors {
 
     // MARK: The new node
 
-    /// Keeps a letter that came by way of the old node, ahead of those that didn't.
+    /// Queues a message that the old node forwarded, ahead of the messages that arrived directly.
     mutating func takeOver(_ letter: TransientLetter) {
         guard let signal = Signal(letter, typeCount: self.types.count), !signal.isOfMove else { return }
-        // Later letters of its sender may have been taken.
+        // Later messages from the same sender may already have been handled.
         let hasLeft =
             !self.isOwn(letter.receiver) && self.formerNodes(of: letter.receiver).contains(self.lane.homes.itself)
         guard self.lane.state(of: letter.receiver) == nil, !hasLeft else {
@@ -170,7 +178,9 @@ extension TransientActors {
         self.heldBytes += letter.byteCount
     }
 
-    /// One that has begun anew here, as its state was too late, goes on as it is.
+    /// Installs a migrated actor.
+    ///
+    /// If the actor has already restarted here because its state was late, it keeps its current state.
     mutating func welcome(_ actor: TransientID, with luggage: Luggage) {
         self.removals.end = max(self.removals.end, self.moment.now + Self.arrivalMilliseconds)
         guard self.lane.state(of: actor) == nil, self.lane.hasRoom, self.types[actor.type].placement != .anywhere,
@@ -190,7 +200,7 @@ extension TransientActors {
             )
         }
         if !self.isOwn(actor) {
-            // The news that it is this node's was overtaken.
+            // The actor has arrived before the assignment of its key to this node.
             self.expect(actor, until: self.moment.now + Self.arrivalMilliseconds)
         } else if let resident = self.residents[actor] {
             self.release(actor, resident)

@@ -4,28 +4,28 @@ internal import DequeModule
 package import Engine
 internal import FluentSyntax
 
-/// An event for the tasks of a lane, which a brief round may process.
+/// An event for a shard's tasks, which a brief round may process.
 package enum TaskEvent: Sendable {
     case start(TaskRequest)
     case completed(ticket: Int64, CallOutcome)
 }
 
-/// The tasks of a lane that have started and not ended.
+/// The tasks of a shard that have started and not ended.
 struct TaskTable {
     /// A task that has waited or was preempted.
     ///
-    /// Isolation: its lane.
+    /// Isolation: its shard.
     final class Suspended {
         let number: Int64
         let request: TaskRequest
         var clause: WaitingClause
         var address: TransientID?
 
-        /// The question that it awaits, and the time at which `await` fails.
+        /// The request that the task awaits, and the time at which `await` fails.
         var question: (number: Int64, receiver: TransientID?, deadline: Int64)?
         var ticket: Int64?
 
-        /// Replies that arrived before it awaited them.
+        /// The replies that arrived before the task awaited them.
         var earlyReplies: [Int64: [UInt8]] = [:]
 
         init(_ number: Int64, _ request: TaskRequest, _ clause: WaitingClause) {
@@ -39,13 +39,15 @@ struct TaskTable {
     var ready = Deque<(task: Suspended, news: ClauseNews)>()
     var preempted = Deque<Suspended>()
 
-    /// No task is due before this time.
+    /// A lower bound on the next deadline of any task.
     var nextDeadline: Int64?
 
     var hasWork: Bool { !self.ready.isEmpty || !self.preempted.isEmpty }
 }
 
-/// Schedules tasks: new and woken ones run first, and preempted ones take turns at the end of each round.
+/// The scheduling of tasks.
+///
+/// New and woken tasks run first, and preempted tasks take turns at the end of each round.
 extension TransientActors {
     /// The shortest time between two scans for expired deadlines.
     private static var scanMilliseconds: Int64 { 10 }
@@ -75,7 +77,7 @@ extension TransientActors {
         self.conclude(self.lane.resume(task: task.clause, with: nil), of: task.request, task)
     }
 
-    /// - Returns: False if no task waits for the ticket.
+    /// Wakes the task that waits for a ticket, or returns false if there is none.
     mutating func wakeTask(ticket: Int64, with news: ClauseNews) -> Bool {
         guard let task = self.tasks.byTicket.removeValue(forKey: ticket) else { return false }
         task.ticket = nil
@@ -83,7 +85,9 @@ extension TransientActors {
         return true
     }
 
-    /// Delivers the reply of an actor; anything else, and a reply to a task that has ended, is dropped.
+    /// Delivers an actor's reply to a task.
+    ///
+    /// Other signals, and replies to a task that has ended, are dropped.
     mutating func deliver(_ signal: Signal, toTask address: TransientID) {
         guard let task = self.tasks.byAddress[address], case .letter(.message(let content, _), _) = signal,
             let reply = NumberedReply(content)
@@ -95,7 +99,7 @@ extension TransientActors {
         }
     }
 
-    /// Fails the `await` of each task whose actor is out of reach.
+    /// Fails the `await` of each task whose actor is unreachable.
     mutating func failTasks(awaiting isLost: (TransientID) -> Bool, because reason: String) {
         for task in self.tasks.all.values.sorted(by: { $0.number < $1.number }) {
             guard let receiver = task.question?.receiver, isLost(receiver) else { continue }

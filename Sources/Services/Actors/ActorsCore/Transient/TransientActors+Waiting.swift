@@ -3,21 +3,25 @@ internal import DequeModule
 internal import Engine
 internal import FluentSyntax
 
-/// Clauses that wait for an answer, or for the log.
+/// The handling of clauses that wait for a reply or for the log.
 extension TransientActors {
-    /// Then `await` fails: nobody may ever answer.
+    /// The timeout of `await`, which is needed because a reply may never arrive.
     package static var awaitMilliseconds: Int64 { 60_000 }
 
-    /// Whoever has waited so long looks for a circle, and again whenever it has waited twice as long.
+    /// The wait after which an actor first checks for a deadlock.
+    ///
+    /// It checks again each time that its wait has doubled.
     private static var probeMilliseconds: Int64 { 100 }
 
-    /// From one look at all who wait to the next, at least.
+    /// The minimum interval between scans of the waiting actors.
     private static var lookMilliseconds: Int64 { 50 }
 
-    /// On a node: each has a machine of some ten KiB.
+    /// The maximum number of waiting actors on a node.
+    ///
+    /// Each holds a virtual machine of tens of KiB.
     private static var waitingLimit: Int { 20_000 }
 
-    /// Replies that a clause has taken stay in its backlog, up to so many more than other letters.
+    /// The number by which consumed replies may outnumber the other messages in a backlog before they are purged.
     private static var takenLimit: Int { 64 }
 
     mutating func suspend(
@@ -75,7 +79,9 @@ extension TransientActors {
         return reply
     }
 
-    /// The first news count.
+    /// Wakes a waiting actor.
+    ///
+    /// Only the first event takes effect.
     mutating func wake(_ actor: TransientID, with news: ClauseNews) {
         guard let resident = self.residents[actor], case .waiting(var waiting) = resident.hold, waiting.news == nil
         else {
@@ -91,11 +97,13 @@ extension TransientActors {
         self.release(actor, resident)
         self.conclude(self.lane.resume(waiting.clause, of: actor, with: news), waiting.delivery, of: actor)
         if case .waiting = resident.hold { return }
-        // Those that it didn't wait for come as messages.
+        // Replies that the clause did not await are delivered as ordinary messages.
         if !resident.early.isEmpty { resident.early = [:] }
     }
 
-    /// An actor is held no longer; ``settle(_:)`` follows.
+    /// Unblocks an actor.
+    ///
+    /// The caller must then call ``settle(_:)``.
     mutating func release(_ actor: TransientID, _ resident: Resident) {
         switch resident.hold.take() {
         case .waiting(let waiting):
@@ -131,7 +139,7 @@ extension TransientActors {
         self.nextLook = min(self.nextLook ?? time, time)
     }
 
-    /// Sees to those who have waited for long.
+    /// Handles the timeouts and deadlock checks of the waiting actors that are due.
     package mutating func lookAtPatients() {
         let now = self.moment.now
         guard let time = self.nextLook, time <= now else { return }
@@ -171,11 +179,11 @@ extension TransientActors {
         }
     }
 
-    /// Lets `await` fail; the question isn't taken any more, if it still waits behind a clause.
+    /// Fails an `await` and withdraws its request, which is discarded if it is still in the receiver's backlog.
     private mutating func withdraw(_ waiting: Resident.Waiting, of actor: TransientID, _ reason: String) {
         let withdrawal = Signal.withdrawal(question: waiting.number)
         if waiting.receiver == actor {
-            // It goes on before the queue does.
+            // Deliver directly, because the actor resumes before the queue is processed.
             self.deliver(withdrawal.letter(to: actor))
         } else if let receiver = waiting.receiver {
             self.send(withdrawal, to: receiver)
@@ -183,11 +191,14 @@ extension TransientActors {
         self.wake(actor, with: .failure(reason))
     }
 
-    // MARK: Circles
+    // MARK: Deadlocks
 
-    /// Passes a probe on along who waits for whom: one that comes back has found a circle.
+    /// Forwards a probe along the chain of waiting actors.
     ///
-    /// It is broken where a question hasn't been taken, so that the failure goes back along those that were.
+    /// A probe that returns to its origin has found a deadlock.
+    ///
+    /// The cycle is broken at a request that has not been handled yet, so that the failure propagates back through the
+    /// others.
     mutating func probe(_ actor: TransientID, _ question: Int64, _ path: [TransientID]) {
         guard let resident = self.residents[actor], case .waiting(let waiting) = resident.hold, waiting.news == nil,
             let receiver = waiting.receiver, path.count > 1 || resident.asked.contains(question)
@@ -205,7 +216,7 @@ extension TransientActors {
 extension ActorAddress {
     private static let textLimit = 100
 
-    /// `counter`, or `cart ann`.
+    /// The actor's name, such as `counter` or `cart ann`.
     fileprivate var text: String {
         var arena = Arena(limitBytes: ActorLimits.valueBytes, firstBytes: 512)
         guard let key, let value = try? ValueCodec.decode(key, in: &arena) else { return self.type }

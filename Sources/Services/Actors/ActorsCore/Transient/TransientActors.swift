@@ -4,52 +4,56 @@ internal import DequeModule
 package import Engine
 internal import HeapModule
 
-/// Decides what comes of the actors of a lane, which aren't durable: who begins, waits, fails and ends.
+/// The state machine that starts, suspends, supervises and ends the transient actors of one shard.
 ///
-/// Plain messages stay in the ``ActorLane``. A letter comes at most once, and in the order of its sender
+/// Plain messages stay in the ``ActorLane``. Messages are delivered at most once, and in order for each sender
 /// (`docs/decisions/0081-actors-that-arent-durable-live-in-lanes.md`).
 package struct TransientActors: ~Copyable {
-    /// What happens besides letters.
+    /// An event other than a message.
     package enum Input: Sendable {
-        /// The program has defined more.
+        /// The program has added definitions.
         case actors(CompiledActors)
         case homes(TransientHomes)
 
-        /// The actors that a node had are gone, or out of reach.
+        /// A node's actors are lost or unreachable.
         case lost(node: UInt32)
 
-        /// What came of a transaction; nil: the reason why nobody knows.
+        /// The outcome of a transaction.
+        ///
+        /// If it is nil, `reason` explains why it is unknown.
         case committed(ticket: Int64, DataOutcome?, reason: String)
         case restart(RestartOrder)
     }
 
     package enum Effect: Sendable {
-        /// Batches of letters.
+        /// A batch of messages for another shard or, in the next case, for another node.
         case lane(Int, [UInt8])
         case node(UInt32, [UInt8])
 
-        /// For the log: once, and in the order of these effects.
+        /// Operations to write to the log exactly once, in the order of these effects.
         case write([DataTransaction.Operation])
 
-        /// The same at once, for an actor that waits for ``Input/committed(ticket:_:reason:)``.
+        /// A transaction to submit immediately, for an actor that waits for ``Input/committed(ticket:_:reason:)``.
         case commit(ticket: Int64, DataTransaction)
         case answer(ActorQuestion, ActorAnswer)
 
-        /// The row of a will whose actor has ended out of touch: others may have executed it meanwhile.
+        /// The key of a failure notice whose actor ended while this node was disconnected.
+        ///
+        /// Other nodes may already have delivered it.
         case dueWill(DataKey)
-        /// The answer arrives as ``TaskEvent/completed(ticket:_:)``.
+        /// An external call, whose result arrives as ``TaskEvent/completed(ticket:_:)``.
         case call(ticket: Int64, ExternalCall)
         case finish(any TaskOrigin, TaskResult)
         case line(ActorStep.Line)
         case span(TracedStep, milliseconds: Int64)
     }
 
-    /// When a round takes place.
+    /// The time and context of a round.
     package struct Moment {
-        /// Milliseconds of a clock that never goes back.
+        /// The monotonic time in milliseconds.
         let now: Int64
 
-        /// The newest entry of the log that this process has seen: dead letters are sorted by it.
+        /// The newest log entry that this process has seen, by which dead letters are sorted.
         let version: UInt64
         let world: ClauseWorld
 
@@ -58,7 +62,7 @@ package struct TransientActors: ~Copyable {
         }
     }
 
-    /// A message for later.
+    /// A delayed message.
     struct Timer: Comparable {
         let time: Int64
         let number: Int64
@@ -70,7 +74,7 @@ package struct TransientActors: ~Copyable {
 
     var lane: ActorLane
 
-    /// Makes first states, and asks supervisors.
+    /// The machine that computes initial states and runs supervisors.
     var machine: ActorMachine
     var source: (any ActorSource)?
     var random: SplitMix64
@@ -79,28 +83,32 @@ package struct TransientActors: ~Copyable {
 
     var residents: [TransientID: Resident] = [:]
 
-    /// Actors that can go on: they have news, or letters from while they were held.
+    /// The actors that can resume because their wait has ended or they have a backlog.
     var ready = Deque<TransientID>()
 
-    /// Actors that are expected, or wait for an answer; none of them is due before ``nextLook``.
+    /// The actors that are expected to arrive or that wait for a reply.
+    ///
+    /// None is due before ``nextLook``.
     var patients: Set<TransientID> = []
     package internal(set) var nextLook: Int64?
     var waitingCount = 0
 
-    /// Who waits for which transaction.
+    /// The waiting actor for each ticket.
     var tickets: [Int64: TransientID] = [:]
 
-    /// Counts tickets, timers and dead letters.
+    /// The last number assigned to a ticket, a timer or a dead letter.
     var lastNumber: Int64 = 0
     var timers = Heap<Timer>()
     var namedTimers = NamedTimers()
 
     var timerBytes = 0
 
-    /// Of backlogs.
+    /// The total size of all backlogs.
     var heldBytes = 0
 
-    /// Spawned actors that ended last: their letters fail at once.
+    /// The spawned actors that ended most recently.
+    ///
+    /// Messages to them fail immediately.
     var ended = (order: Deque<TransientID>(), all: Set<TransientID>())
 
     var removals = Removals()
@@ -108,13 +116,15 @@ package struct TransientActors: ~Copyable {
 
     package private(set) var roundCount = 0
 
-    /// Messages that failed, or that no clause took.
+    /// The number of messages that failed or matched no clause.
     package internal(set) var refusalCount = 0
 
-    /// The type of an actor whose clause has reached the limit of steps in this round.
+    /// The type of an actor whose clause reached the step limit in this round.
     package internal(set) var endless: (type: String, steps: Int64)?
 
-    /// `isCancelled` is asked while a clause runs long.
+    /// Creates an empty shard.
+    ///
+    /// `isCancelled` is polled during long-running clauses.
     package init(
         _ actors: CompiledActors,
         _ setting: ActorLane.Setting,
@@ -127,7 +137,7 @@ package struct TransientActors: ~Copyable {
         self.random = random
     }
 
-    /// Where clauses and supervisors read exact data from now on.
+    /// Sets the source from which clauses and supervisors read the transactional store.
     package mutating func read(from source: any ActorSource) {
         self.source = source
         self.lane.read(from: source)
@@ -140,10 +150,10 @@ package struct TransientActors: ~Copyable {
 
     package var messageCount: Int { self.lane.messageCount }
 
-    /// Whether another round has something to do at once.
+    /// Whether another round would have work to do immediately.
     package var hasWork: Bool { self.lane.waitingBytes > 0 || !self.ready.isEmpty || self.tasks.hasWork }
 
-    /// Whether nothing will happen unless a letter comes.
+    /// Whether nothing will happen until a message arrives.
     package var isIdle: Bool {
         !self.hasWork && self.nextTimer == nil && self.patients.isEmpty && self.tickets.isEmpty
             && self.removals.departure == nil && self.tasks.all.isEmpty
@@ -154,7 +164,7 @@ package struct TransientActors: ~Copyable {
         return min(named, self.timers.min?.time ?? named)
     }
 
-    /// When it needs a round, though nothing has come.
+    /// The time at which the shard needs a round even if no input arrives.
     package var deadline: Int64? {
         let time = min(
             self.nextTimer ?? .max,
@@ -169,14 +179,15 @@ package struct TransientActors: ~Copyable {
 
     // MARK: Rounds
 
-    /// A round: takes what has come, and gives letters out for a fraction of a millisecond, or until a long clause has ended.
+    /// Runs a round, which accepts new input and delivers messages for a fraction of a millisecond or until a long
+    /// clause ends.
     ///
     /// - Parameters:
-    ///   - inputs: None for a brief round.
-    ///   - batches: Letters for this lane.
+    ///   - inputs: The events other than messages. A brief round has none.
+    ///   - batches: The messages for this shard.
     ///   - events: New tasks, and the outcomes of external calls.
-    ///   - moment: When it is.
-    /// - Returns: What is to be done, in its order.
+    ///   - moment: The time and context of the round.
+    /// - Returns: The effects to perform, in order.
     package mutating func step(
         _ inputs: [Input],
         _ batches: [[UInt8]],
@@ -212,7 +223,7 @@ package struct TransientActors: ~Copyable {
             self.takeAnswers()
             switch halt {
             case .empty:
-                // Behind all letters that are here.
+                // Leaving actors are sent after all messages that have arrived.
                 guard !moment.world.isBrief, self.sendLeavingActors() else { return }
             case .busy:
                 if !moment.world.isBrief { self.sendLeavingActors(isBusy: true) }
@@ -261,7 +272,7 @@ package struct TransientActors: ~Copyable {
         case .restart(let order):
             guard let type = self.lane.actors.index(of: order.type) else { return }
             let exception = order.exception.flatMap { self.id(of: $0) }
-            // Also those whose first letter still waits.
+            // Include the actors whose first message is still waiting.
             let all = Set(self.actors { $0.type == type }).union(self.lane.letterCounts(with: []).keys)
             for actor in all.filter({ $0.type == type && $0 != exception }).sorted(by: TransientID.precedes) {
                 self.send(.letter(.restart), to: actor)
@@ -269,25 +280,27 @@ package struct TransientActors: ~Copyable {
         }
     }
 
-    // MARK: One thing at a time, for simulations
+    // MARK: Single steps for simulations
 
-    /// What actors have sent each other: ``deliver(_:)`` takes it in any order.
+    /// Removes and returns the messages that actors have sent each other.
+    ///
+    /// ``deliver(_:)`` accepts them in any order.
     package mutating func takeLetters() -> [TransientLetter] { self.lane.takeLetters() }
 
-    /// A batch that ``takeLetters()`` gives next.
+    /// Adds a batch for ``takeLetters()`` to return next.
     package mutating func add(_ batch: [UInt8]) { self.lane.add(batch) }
 
-    /// Lets all actors go on that can.
+    /// Resumes all actors that are ready.
     package mutating func advanceAll() { while let actor = self.ready.popFirst() { self.advance(actor) } }
 
-    /// Of all actors.
+    /// The states of all actors.
     package var states: [ActorAddress: [UInt8]] {
         var states: [ActorAddress: [UInt8]] = [:]
         self.lane.forEachActor { states[self.address(of: $0)] = $1 }
         return states
     }
 
-    /// Whether a message would wait behind the clause that its actor is in.
+    /// Returns whether a new message for the actor would have to wait in its backlog.
     package func isHeld(_ actor: TransientID) -> Bool { self.residents[actor]?.isHeld == true }
 
     package func isWaiting(_ actor: TransientID, for question: Int64) -> Bool {
@@ -326,7 +339,7 @@ package struct TransientActors: ~Copyable {
 }
 
 extension TransientID {
-    /// For the same effects in every run, whatever the order of a set.
+    /// Orders actors so that effects are deterministic regardless of the iteration order of a set.
     static func precedes(_ left: TransientID, _ right: TransientID) -> Bool {
         left.type == right.type ? left.key.lexicographicallyPrecedes(right.key) : left.type < right.type
     }

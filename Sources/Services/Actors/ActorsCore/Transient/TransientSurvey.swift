@@ -2,20 +2,22 @@ internal import DequeModule
 internal import Engine
 internal import WireFormat
 
-/// The actors that aren't durable, as their nodes tell of them: the log doesn't know them.
+/// A report on transient actors, collected from their nodes because the log does not know them.
 package struct TransientSurvey: Hashable, Sendable {
-    /// What nodes are asked.
+    /// The request that is sent to the nodes.
     package struct Question: Hashable, Sendable {
-        /// Nil: all.
+        /// The program to report on, or nil for all programs.
         package var program: String?
 
-        /// Whose actors are listed; those of all types are counted.
+        /// The type whose actors are listed.
+        ///
+        /// Actors of all types are counted.
         package var type: String?
 
-        /// Lists only this one.
+        /// The key of the only actor to list, if set.
         package var key: [UInt8]?
 
-        /// Whether states are wanted, and so a few actors only.
+        /// Whether to include states, which limits the number of actors listed.
         package var showsStates: Bool
 
         package init(program: String?, type: String? = nil, key: [UInt8]? = nil, showsStates: Bool = false) {
@@ -24,23 +26,23 @@ package struct TransientSurvey: Hashable, Sendable {
     }
 
     package struct Member: Hashable, Sendable {
-        /// Empty where a type has one actor.
+        /// The actor's key, which is empty for a singleton.
         package let key: [UInt8]
 
-        /// Empty where it wasn't asked for, or the actor hasn't begun.
+        /// The actor's state, which is empty if it was not requested or the actor has not started.
         package let state: [UInt8]
         package let letterCount: Int
         package let node: UInt32
     }
 
-    /// One for each lane and type.
+    /// The counts, one for each shard and type.
     package private(set) var counts: [ActorCensus.Count] = []
     package private(set) var members: [Member] = []
 
-    /// False where there are more than are listed.
+    /// Whether all matching actors are listed.
     package private(set) var isComplete = true
 
-    /// Of keys and states that the lanes of a node list together.
+    /// The maximum total size of the keys and states that the shards of one node list.
     private static let bytesLimit = 16 << 20
     private static let shownLimit = 500
 
@@ -52,7 +54,7 @@ package struct TransientSurvey: Hashable, Sendable {
         self.isComplete = self.isComplete && other.isComplete
     }
 
-    /// What some nodes have answered.
+    /// Merges the encoded responses of several nodes.
     package init(answers: [[UInt8]]) {
         for answer in answers {
             var reader = MessageReader(answer)
@@ -93,13 +95,15 @@ package struct TransientSurvey: Hashable, Sendable {
 }
 
 extension TransientActors {
-    /// Looks at every actor and letter of the lane; `coming` are batches that it is about to get.
+    /// Scans every actor and message of the shard.
+    ///
+    /// `coming` has the batches that the shard is about to receive.
     package func survey(_ question: TransientSurvey.Question, coming: [[UInt8]]) -> TransientSurvey {
         TransientSurvey(question, of: self, coming: coming)
     }
 }
 
-// MARK: Bytes
+// MARK: Encoding
 
 extension TransientSurvey.Question {
     package var encoded: [UInt8] {

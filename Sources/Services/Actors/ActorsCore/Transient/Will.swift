@@ -2,18 +2,20 @@ package import DataCore
 package import Engine
 internal import WireFormat
 
-/// What the log tells a client or a durable actor where the node is lost on which the actor was that it asks or watches.
+/// A failure notice, delivered to a client or durable actor if the node of the transient actor that it calls or watches
+/// is lost.
 ///
-/// It is a row, written with the transaction that takes the letter out of the log, and removed with the answer or the notice.
+/// The notice is a row. It is written by the transaction that removes the message from the log, and deleted together
+/// with the reply or the notification.
 package struct Will: Hashable, Sendable {
-    /// Who has taken a letter.
+    /// The node, incarnation and turn that removed the message from the log.
     package struct Maker: Hashable, Sendable {
         package let node: UInt32
 
-        /// Drawn when the node begins to run the program's actors.
+        /// A random number chosen when the node starts to run the program's actors.
         package let life: UInt64
 
-        /// Tells its transactions apart.
+        /// A number that distinguishes the transactions of this incarnation.
         package let turn: UInt64
 
         package init(node: UInt32, life: UInt64, turn: UInt64) {
@@ -23,13 +25,13 @@ package struct Will: Hashable, Sendable {
 
     let maker: Maker
 
-    /// The row for an answer, or a mailbox, and what goes there.
+    /// The reply row or mailbox to which `content` is delivered.
     let heir: DataKey
     let content: [UInt8]
 
     package static let reason = "its node was lost"
 
-    /// Of one look.
+    /// The maximum number of notices delivered in one scan.
     private static let executedLimit = 1_000
 
     package static func space(of program: String) -> String { KeySpace.failureNotices.name(of: program) }
@@ -38,7 +40,9 @@ package struct Will: Hashable, Sendable {
         DataKey(self.space(of: program), question.answerKey.key)
     }
 
-    /// `number`: Of the letter that asks to watch.
+    /// Returns the key of the notice for a watch.
+    ///
+    /// `number` is the number of the message that requested the watch.
     static func key(ofWatch number: UInt64, in program: String) -> DataKey? {
         DataKey(self.space(of: program), (0..<8).map { UInt8(truncatingIfNeeded: number >> UInt64(8 * $0)) })
     }
@@ -53,7 +57,9 @@ package struct Will: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Carries out some of those that are due, mostly as their makers are gone, each once however many nodes try.
+    /// Returns transactions that deliver a batch of due notices, usually those whose node is gone.
+    ///
+    /// Each notice is delivered once, however many nodes try.
     package static func executions(
         of program: String,
         in store: DataStore,
@@ -71,7 +77,7 @@ package struct Will: Hashable, Sendable {
             if will.heir.space != ActorQuestion.space {
                 transaction.operations.append(.append(will.heir, will.content, milliseconds: 0))
             } else if store[will.heir] == nil {
-                // A durable actor may have been told to answer.
+                // The request may have been passed to a durable actor, whose reply must not be overwritten.
                 transaction.reads.append(DataTransaction.Read(will.heir, version: 0))
                 transaction.operations.append(
                     .set(will.heir, will.content, milliseconds: ActorQuestion.answerMilliseconds)
@@ -94,7 +100,7 @@ extension Will {
 }
 
 extension ActorQuestion {
-    /// What gives a client the answer of an actor that isn't durable.
+    /// Returns the operations that deliver a transient actor's reply to a client.
     package func operations(giving answer: ActorAnswer, in program: String) -> [DataTransaction.Operation] {
         let will = Will.key(of: self, in: program).map { [DataTransaction.Operation.remove($0)] } ?? []
         return [.set(self.answerKey, answer.encoded, milliseconds: Self.answerMilliseconds)] + will

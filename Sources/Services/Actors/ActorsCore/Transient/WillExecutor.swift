@@ -1,32 +1,38 @@
 package import DataCore
 package import Engine
 
-/// Decides when a node looks for wills whose makers are gone, and which those are.
+/// The policy that decides when a node scans for due failure notices and which notices are due.
 package struct WillExecutor: Sendable {
     private let program: String
     private let life: UInt64
     private var homes: TransientHomes?
     private var turnCount: UInt64 = 0
 
-    /// Own turns of which nobody knows whether they took their letters, which no actor got.
+    /// This node's turns whose outcome is unknown, and whose messages therefore reached no actor.
     private var doubts: [UInt64] = []
 
-    /// Rows of own wills whose actors are gone: no more than those had watchers.
+    /// The keys of this node's notices whose actors are gone.
+    ///
+    /// There is at most one for each watcher of those actors.
     private var due: Set<DataKey> = []
     private var looksLeft = 0
 
-    /// When it looks next; nil where nothing has happened for a while.
+    /// The time of the next scan, or nil if nothing has happened recently.
     package private(set) var nextLook: Int64?
 
-    /// Behind each event: transactions of a lost node may be late, and those that execute wills may be lost.
+    /// The number of scans after each event.
+    ///
+    /// A lost node's transactions may commit late, and those that deliver notices may be lost.
     private static let lookCount = 10
     private static let lookMilliseconds: Int64 = 1_000
     private static let doubtsLimit = 8_192
 
-    /// `life` is drawn.
+    /// Creates an executor.
+    ///
+    /// `life` is a random incarnation number.
     package init(program: String, life: UInt64) { (self.program, self.life) = (program, life) }
 
-    /// For the next turn that takes letters out of the log.
+    /// Returns the identity of the next turn that removes messages from the log.
     package mutating func makeMaker() -> Will.Maker {
         self.turnCount += 1
         return Will.Maker(node: self.homes?.itself ?? 0, life: self.life, turn: self.turnCount)
@@ -47,14 +53,14 @@ package struct WillExecutor: Sendable {
         (self.looksLeft, self.nextLook) = (Self.lookCount, .min)
     }
 
-    /// - Returns: What is to be committed; nothing where it isn't time to look.
+    /// Returns the transactions to commit, or none if no scan is due.
     package mutating func look(at store: DataStore, now: Int64) -> [DataTransaction] {
         guard let time = self.nextLook, time <= now, let homes = self.homes else { return [] }
         let (up, doubts) = (homes.nodes?.up ?? [homes.itself], Set(self.doubts))
         let transactions = Will.executions(of: self.program, in: store) { [due] key, maker in
             guard !due.contains(key) else { return true }
             guard maker.node != homes.itself else { return maker.life != self.life || doubts.contains(maker.turn) }
-            // A node that has lost touch doesn't know who is up.
+            // A disconnected node does not know which nodes are up.
             return !up.isEmpty && !up.contains(maker.node)
         }
         self.looksLeft = transactions.isEmpty ? self.looksLeft - 1 : Self.lookCount

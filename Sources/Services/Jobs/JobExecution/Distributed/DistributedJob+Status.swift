@@ -7,7 +7,9 @@ internal import Platform
 internal import WorkerService
 
 extension DistributedJobState {
-    /// What each subtask did that counts, by stages of so many; what an earlier run has left is nobody's.
+    /// Returns the metrics of each subtask's valid work, by stage.
+    ///
+    /// Output reused from an earlier run is attributed to no subtask.
     func subtaskFigures(_ parallelisms: [Int]) -> [[WorkFigures]] {
         var found: [SubtaskID: [WorkFigures]] = [:]
         for id in self.coordinator.outputIDs {
@@ -22,7 +24,9 @@ extension DistributedJobState {
         }
     }
 
-    /// Notes how it is doing; called every tick.
+    /// Samples the job's metrics.
+    ///
+    /// It is called on every tick.
     mutating func sample(_ parallelisms: [Int], at milliseconds: Int64) {
         self.meter.take(self.totals, at: milliseconds)
         let busy = self.subtaskFigures(parallelisms).flatMap { $0 }.map { $0.mapNanoseconds + $0.reduceNanoseconds }
@@ -52,7 +56,7 @@ extension DistributedJobState {
 extension DistributedJob {
     var parallelisms: [Int] { self.job.graph.stages.map(\.parallelism) }
 
-    /// What is shown of it while it runs.
+    /// Returns the status that is displayed while the job runs.
     func status(_ state: DistributedJobState, _ totals: WorkFigures, elapsed: Duration) -> BatchStatus {
         let progress = state.coordinator.progress
         var status = BatchStatus(job: self.job.graph.name, state: state.coordinator.state.rawValue)

@@ -8,7 +8,7 @@ internal import Synchronization
 internal import WorkerService
 
 extension DistributedJob {
-    /// Begins to take connections of workers.
+    /// Starts listening for connections from workers.
     func listen(_ description: JobDescription) throws(EnvironmentError) {
         let entropy = SystemEntropy()
         let token = JobToken(high: entropy.next(), low: entropy.next())
@@ -48,24 +48,26 @@ extension DistributedJob {
         }
     }
 
-    /// The process of a worker has ended.
+    /// Handles the exit of a worker process.
     private func end(_ worker: WorkerID, _ end: ProcessEnd) {
         self.state.withLock { state in
-            // It was ended because something else had gone wrong.
+            // If the worker was stopped from here, report the problem that caused that.
             let dropReason = end == .unneeded ? state.dropReasons[worker] : nil
             let how = dropReason ?? end.text
             let message = "worker \(worker.place) \(how)"
-            // A job that is over ends its workers by force.
+            // A job that has ended kills its workers, which is not a failure.
             state.spans.end(worker, how: state.coordinator.state.isTerminal ? nil : how)
             state.lose(worker, JobFailure(.transient, message: message))
         }
         self.wakeup.signal()
     }
 
-    /// Ends a worker that is of no use any more; what it ran counts as lost when it has ended.
+    /// Stops a worker that is no longer usable.
+    ///
+    /// Its work is treated as lost once it has exited.
     private func drop(_ worker: WorkerID, because reason: String, cause: JobFailure.Cause = .transient) {
         let process = self.state.withLock { state in
-            // One that has died says more by how it ended.
+            // If the worker has died, its exit status is more informative than this reason.
             if cause == .transient {
                 state.dropReasons[worker] = reason
             } else {
@@ -90,7 +92,7 @@ extension DistributedJob {
         self.wakeup.signal()
     }
 
-    /// Keeps what a worker can't write itself.
+    /// Stores output that a worker cannot write itself.
     private func keep(_ piece: RelayedPiece, from worker: WorkerID) {
         guard let sink = piece.areDeadLetters ? self.deadLetters : self.output else {
             return self.drop(worker, because: "sent dead letters that nobody wants", cause: .permanent)
@@ -103,7 +105,7 @@ extension DistributedJob {
         }
     }
 
-    /// Lets go of what was kept open for an attempt that has ended.
+    /// Closes the output parts of an attempt that has ended.
     private func complete(_ result: SubtaskResult, of worker: WorkerID) {
         do {
             try self.output.finish(result.parts)
@@ -113,13 +115,13 @@ extension DistributedJob {
         }
     }
 
-    /// Ends all workers, and waits until they have.
+    /// Stops all workers and waits until they have exited.
     func endWorkers() {
         for process in self.state.withLock({ $0.processes.values.map { $0 } }) { process.end() }
         while self.state.withLock({ $0.endedWorkers.count < $0.launchedCount }) { self.wakeup.wait() }
         let listener = self.state.withLock { state in
             defer {
-                // Each would keep the other.
+                // Break the reference cycles.
                 state.listener = nil
                 state.processes = [:]
                 state.scratch = nil
@@ -131,22 +133,22 @@ extension DistributedJob {
 }
 
 extension DistributedJobState {
-    /// Applies what a worker says.
+    /// Applies a message from a worker.
     ///
-    /// - Returns: False where that can't be.
+    /// - Returns: False if the message is inconsistent with the job's state.
     mutating func take(_ message: WorkerMessage, from worker: WorkerID) -> Bool {
         switch message {
         case .join, .piece, .stream: return false
         case .refused, .note: return true
         case .ready(let found):
-            // One that was given up before it was ready has nothing that counts.
+            // Ignore a worker that was abandoned before it became ready.
             guard self.fleet.isCurrent(worker) else { return true }
             if !found.isEmpty { self.find(found, on: worker) }
             self.step(.ready(worker))
         case .stored(let stored, let attempt):
             let input = BatchCoordinator.Input.outputStored(stored.output, by: attempt, on: worker)
             guard self.coordinator.accepts(input) else { return false }
-            // One that was replaced is still telling what it did before it knew.
+            // A replaced attempt may still report what it did before it learned of the replacement.
             guard self.fleet.runs(attempt, on: worker) else { return true }
             self.keep(stored, of: attempt)
             self.step(input)
@@ -175,7 +177,7 @@ extension DistributedJobState {
 }
 
 extension DistributedJobState {
-    /// A worker has what an earlier one stored, perhaps for another run of the job.
+    /// Registers output that a worker found from an earlier worker, possibly from another run of the job.
     private mutating func find(_ found: [StoredOutput], on worker: WorkerID) {
         for stored in found { self.keep(stored, of: nil) }
         let before = self.coordinator.progress

@@ -10,47 +10,52 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// Runs one batch job over worker processes: performs what ``BatchCoordinator`` and ``WorkerFleet`` decide.
+/// One batch job that runs on worker processes, driven by the decisions of ``BatchCoordinator`` and ``WorkerFleet``.
 ///
-/// This process lists the splits, hands them out, and commits what the workers wrote; it runs no lambda of the job. A worker
-/// that is lost is replaced, and what it had to do starts again as a new attempt.
+/// This process lists the splits, assigns them, and commits what the workers wrote. It runs none of the job's
+/// functions. A lost worker is replaced, and its work restarts as a new attempt.
 ///
-/// Isolation: ``run()`` blocks the calling thread and is called once; everything else from any thread.
+/// Isolation: ``run()`` blocks the calling thread and is called once. Everything else may be called from any thread.
 package final class DistributedJob: Sendable {
-    /// How a job is spread.
+    /// The settings that control how a job is distributed.
     package struct Settings: Sendable {
-        /// At least 1.
+        /// The number of workers, which must be at least 1.
         package var workerCount = 1
 
-        /// Where workers find this process: an address of it.
+        /// The address at which workers reach this process.
         package var host = "127.0.0.1"
 
-        /// What people call the place of this process.
+        /// The human-readable name of this process's location.
         package var place = "this machine"
 
-        /// Of the node that this process is; nil where its cluster has none.
+        /// The TLS configuration of this node, or nil if its cluster does not use TLS.
         package var security: NodeTLS?
 
-        /// Where workers store what they make for each other, on a disk of this machine; nil where each has a place of its own.
+        /// The local directory in which workers store shuffle output, or nil if each worker has its own.
         package var outputDirectory: String?
 
-        /// Whether what they have stored is wanted though this run ends: another one goes on with the job.
+        /// Returns whether stored shuffle output must be kept after this run ends, because another run will resume the
+        /// job.
         package var keepsOutput: @Sendable () -> Bool = { false }
 
-        /// The places of the workers that can read a split, once they are listed; nil: all.
+        /// Returns the indices of the workers that can read a listed split, or nil if all can.
         package var places: @Sendable (SplitID) -> Set<Int>? = { _ in nil }
 
-        /// Asked before output is made visible; false where another run has taken the place of this one.
+        /// Returns false if another run has superseded this one.
+        ///
+        /// It is called before output is made visible.
         package var mayCommit: @Sendable () -> Bool = { true }
 
-        /// How often the job starts again when a worker is lost, and when it is given up.
+        /// The settings for how often the job restarts after a lost worker, and when it fails.
         package var coordination = CoordinationConfiguration()
 
         package init() {
             self.coordination.restartLimit = Self.restartLimitStandard
         }
 
-        /// Machines fail now and then; what fails more often than that fails always.
+        /// The default restart limit.
+        ///
+        /// Machines fail occasionally, but more failures than this indicate a persistent problem.
         private static let restartLimitStandard = 10
     }
 
@@ -61,7 +66,7 @@ package final class DistributedJob: Sendable {
     let launcher: any WorkerLauncher
     private let trace: SpanParent?
 
-    /// What the job writes to, for workers that can't.
+    /// The job's sink, which also accepts output from workers that cannot write to it themselves.
     let output: GatheredSink
     let deadLetters: GatheredSink?
     private let description: JobDescription
@@ -72,14 +77,14 @@ package final class DistributedJob: Sendable {
     /// Prepares a run.
     ///
     /// - Parameters:
-    ///   - id: Of the run.
-    ///   - job: What the workers make of `description` too.
-    ///   - endpoints: What is listed, prepared and committed here.
-    ///   - description: What workers are told; tickets of sinks are added.
-    ///   - settings: How it is spread.
+    ///   - id: The identifier of the run.
+    ///   - job: The compiled job, which the workers also compile from `description`.
+    ///   - endpoints: The source and sinks that this process lists, prepares and commits.
+    ///   - description: The job description for the workers, to which the sink tickets are added.
+    ///   - settings: How the job is distributed.
     ///   - launcher: Starts the workers.
-    ///   - trace: Where its spans belong.
-    ///   - note: Takes what people should know though it doesn't stop the job.
+    ///   - trace: The parent of the job's spans.
+    ///   - note: Receives warnings that do not stop the job.
     package init(
         id: JobID,
         job: CompiledJob,
@@ -108,7 +113,7 @@ package final class DistributedJob: Sendable {
         var coordination = settings.coordination
         coordination.shuffle = .stored
         coordination.workerCount = settings.workerCount
-        // Dead letters are written beside the output: those of a reader that is lost are gone with it.
+        // Dead letters are written separately from the output, so those of a lost reader are lost with it.
         coordination.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
         self.state = Mutex(
             DistributedJobState(
@@ -154,12 +159,14 @@ package final class DistributedJob: Sendable {
         return summary
     }
 
-    /// From one look at how long subtasks take to the next.
+    /// The interval between checks of how long the subtasks are taking.
     private static let tickMilliseconds: Int64 = 1_000
 
     package func cancel() { self.step(.cancelRequested) }
 
-    /// Applies an input; what must wait for something is left to the job's own thread.
+    /// Applies an input.
+    ///
+    /// Effects that may block are left to the job's own thread.
     func step(_ input: BatchCoordinator.Input) {
         self.state.withLock { $0.step(input) }
         self.wakeup.signal()
@@ -186,7 +193,7 @@ package final class DistributedJob: Sendable {
         }
     }
 
-    /// Prepares the sinks, and with them all that workers have to know.
+    /// Prepares the sinks and completes the job description for the workers.
     private func prepareSinks() -> BatchCoordinator.Input {
         let splits = self.state.withLock { $0.splits }
         let input = self.ends.prepareSinks(sparing: splits)
@@ -205,7 +212,8 @@ package final class DistributedJob: Sendable {
         }
     }
 
-    /// A directory that goes with this process, however it ends; empty where workers have their own.
+    /// Creates a shuffle directory that lasts only as long as this process, or returns an empty string if workers use
+    /// their own.
     private func makeOutputDirectory() throws(EnvironmentError) -> String {
         guard let directory = self.settings.outputDirectory, self.job.graph.stages.count > 1 else { return "" }
         let space = LocalScratchSpace()

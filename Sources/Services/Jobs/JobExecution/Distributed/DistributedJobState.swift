@@ -9,24 +9,24 @@ internal import WorkerService
 protocol WorkerLinks: Sendable {
     func send(_ message: ManagerMessage, to worker: WorkerID)
 
-    /// Where a worker takes connections of others; nil: it isn't connected.
+    /// Returns the address at which a worker accepts connections from other workers, or nil if it is not connected.
     func address(of worker: WorkerID) -> WorkerAddress?
     func close()
 }
 
 extension WorkerListener: WorkerLinks {}
 
-/// What a ``DistributedJob`` knows, and what its cores have decided.
+/// The mutable state of a ``DistributedJob``, including its coordinator and its worker fleet.
 ///
-/// Isolation: whoever holds the job's lock. Messages are only queued for sending meanwhile, in the order of the decisions.
+/// Isolation: the job's lock. While it is held, messages are only queued for sending, in the order of the decisions.
 struct DistributedJobState {
-    /// What the job's own thread does: it may take its time.
+    /// An effect that may block, and is therefore performed on the job's own thread.
     enum DeferredEffect {
         case launch(WorkerID)
         case prepareSinks
         case commitSinks([SubtaskAttempt])
         case abortSinks
-        /// For people.
+        /// A message for the user.
         case tell(String)
     }
 
@@ -36,44 +36,46 @@ struct DistributedJobState {
     var splits = ListedSplits()
     private(set) var failures: [JobFailure] = []
 
-    /// Of the attempts that count.
+    /// The outputs of the attempts that are still valid.
     var outputs: [SubtaskAttempt: SubtaskOutput] = [:]
 
-    /// What attempts have done that isn't part of stored output, and what it took to make that.
+    /// The metrics of work that is not part of stored output.
+    ///
+    /// `outputFigures` has the metrics of each stored output.
     var figures: [SubtaskAttempt: WorkFigures] = [:]
     private(set) var outputFigures: [ShuffleOutput.ID: WorkFigures] = [:]
 
-    /// Who made them, as far as this run knows.
+    /// The subtask that produced each stored output, as far as this run knows.
     private(set) var outputMakers: [ShuffleOutput.ID: SubtaskID] = [:]
 
-    /// The bytes from which splits were read last, where an attempt isn't the first.
+    /// The byte offset at which each split was last read, reported only by retried attempts.
     var offsets: [SplitID: Int64] = [:]
 
-    /// What workers should write to and don't see.
+    /// The sinks that some workers should write to but cannot access.
     var unseen: Set<String> = []
 
-    /// Whether another run of the job has taken the place of this one.
+    /// Whether another run of the job has superseded this one.
     var isReplaced = false
 
-    /// Nil before the sinks are prepared.
+    /// The connections to the workers, or nil before the sinks are prepared.
     var listener: (any WorkerLinks)?
     var manager: ManagerAddress?
 
-    /// Processes that were started, or should have been.
+    /// The number of attempted process launches.
     var launchedCount = 0
     var processes: [WorkerID: any LaunchedWorker] = [:]
 
-    /// Why a worker was ended from here; others have only died.
+    /// The failure of each worker that has ended or was stopped for a permanent error.
     var verdicts: [WorkerID: JobFailure] = [:]
 
-    /// What went wrong with workers that were ended for it and begin again.
+    /// The reasons why workers were stopped to be restarted.
     var dropReasons: [WorkerID: String] = [:]
     private(set) var endedWorkers: Set<WorkerID> = []
     var spans = JobSpans()
     var meter = StageMeter()
     var loads = SubtaskLoads()
 
-    /// Where workers on this machine store what they make.
+    /// The directory in which workers on this machine store shuffle output.
     var scratch: (any ScratchDirectory)?
 
     init(coordinator: BatchCoordinator, fleet: WorkerFleet) {
@@ -81,7 +83,7 @@ struct DistributedJobState {
         self.fleet = fleet
     }
 
-    /// Applies an input to the job's core, and all that follows from it.
+    /// Applies an input to the coordinator and performs its effects.
     mutating func step(_ input: BatchCoordinator.Input) {
         var starts: [SubtaskAttempt] = []
         var stops: [SubtaskAttempt] = []
@@ -117,12 +119,12 @@ struct DistributedJobState {
         }
     }
 
-    /// Has workers remove what they have stored for each other.
+    /// Instructs the workers to remove their stored shuffle output.
     func removeOutputs() {
         for worker in self.processes.keys { self.listener?.send(.removeOutputs, to: worker) }
     }
 
-    /// What an attempt did that is done again counts for nothing.
+    /// Discards the outputs and metrics of attempts that will be repeated.
     private mutating func forgetFailed(_ input: BatchCoordinator.Input) {
         switch input {
         case .subtaskFinished, .subtaskFailed, .subtaskCancelled, .workerLost, .outputLost, .outputStored: break
@@ -132,7 +134,9 @@ struct DistributedJobState {
         self.figures = self.figures.filter { self.coordinator.mayCount($0.key) }
     }
 
-    /// A worker has output on its disk that one of its readers made just now, or an earlier worker.
+    /// Records output on a worker's disk.
+    ///
+    /// `attempt` is the reader that just produced it, or nil if an earlier worker did.
     mutating func keep(_ stored: StoredOutput, of attempt: SubtaskAttempt?) {
         self.outputFigures[stored.output.id] = stored.figures
         guard let attempt else { return }
@@ -140,12 +144,12 @@ struct DistributedJobState {
         self.figures[attempt] = nil
     }
 
-    /// All that was done for what counts.
+    /// The total metrics of all valid work.
     var totals: WorkFigures {
         WorkFigures.sum(of: self.coordinator.outputIDs.compactMap { self.outputFigures[$0] } + self.figures.values)
     }
 
-    /// Applies an input to the core of the workers, and all that follows from it.
+    /// Applies an input to the worker fleet and performs its effects.
     mutating func step(_ input: WorkerFleet.Input) { self.perform(self.fleet.step(input)) }
 
     private mutating func perform(_ effects: [WorkerFleet.Effect]) {
@@ -166,7 +170,7 @@ struct DistributedJobState {
         }
     }
 
-    /// A worker has ended, for this reason unless another is known.
+    /// Records that a worker has ended, with `failure` as the reason unless another one is already known.
     mutating func lose(_ worker: WorkerID, _ failure: JobFailure) {
         guard self.endedWorkers.insert(worker).inserted else { return }
         if self.verdicts[worker] == nil { self.verdicts[worker] = failure }

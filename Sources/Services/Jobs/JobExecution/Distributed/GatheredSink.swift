@@ -3,24 +3,26 @@ internal import Engine
 internal import Synchronization
 internal import WorkerService
 
-/// A sink for the parts of workers that can't write to it themselves, beside those that others write.
+/// A sink that writes the parts of workers that cannot reach the target, in addition to the parts that other workers
+/// write directly.
 ///
-/// Where some can, what the rest sends is written at once. Where only this process can, it lies on disk until the job commits: so
-/// what can't be taken back, such as standard output, gets the records of the attempts that count, and gets them once.
+/// If workers can write to the target in principle, relayed records are written immediately. If only this process can,
+/// they are kept on disk until the job commits. An irreversible target such as standard output thus receives only the
+/// records of successful attempts, exactly once.
 ///
 /// Isolation: any thread.
 final class GatheredSink: Sink {
     private enum Part {
         case kept(SinkContent, any SpillRunWriter)
         case written(any SinkWriter)
-        /// Nobody writes to it any more, so that it holds no open file.
+        /// A completed part, which holds no open file.
         case finished(SinkPart)
     }
 
     private let target: any Sink
     private let store: any SpillStore
 
-    /// By their tokens.
+    /// The parts by token.
     private let parts = Mutex<[String: Part]>([:])
 
     init(_ target: any Sink, store: any SpillStore) {
@@ -39,9 +41,9 @@ final class GatheredSink: Sink {
         try self.target.makeWriter(partition: partition, attempt: attempt, contentType: contentType)
     }
 
-    /// Keeps or writes some records of a part.
+    /// Buffers or writes a chunk of a part's records.
     ///
-    /// - Returns: Whether its worker would have written them itself if it saw where.
+    /// - Returns: Whether the worker would have written them itself if it could access the target.
     func take(_ piece: RelayedPiece) throws -> Bool {
         try self.parts.withLock { parts in
             let part = try parts[piece.token] ?? self.makePart(piece)
@@ -79,7 +81,7 @@ final class GatheredSink: Sink {
         )
     }
 
-    /// Completes parts of an attempt that has ended.
+    /// Completes the parts of an attempt that has ended.
     func finish(_ parts: [SinkPart]) throws {
         for part in parts where RelayedPiece.isToken(part.token) {
             try self.parts.withLock { parts in
@@ -98,7 +100,7 @@ final class GatheredSink: Sink {
         try self.target.commit(committed)
     }
 
-    /// Writes a part to its end that a worker has sent, under the number that it is committed with.
+    /// Finishes writing a part that a worker has sent, under the partition number with which it is committed.
     private func finish(_ part: SinkPart) throws(ConnectorError) -> SinkPart {
         let writer: any SinkWriter
         let known = self.parts.withLock { $0.removeValue(forKey: part.token).map { Taken(part: $0) } }
@@ -109,7 +111,7 @@ final class GatheredSink: Sink {
             writer = try self.makeWriter(partition: part.partition, attempt: part.attempt, contentType: content)
             try Self.copy(run, to: writer)
         case nil:
-            // Nothing was sent of it, as it is empty.
+            // The part is empty, so the worker sent nothing.
             writer = try self.makeWriter(partition: part.partition, attempt: part.attempt, contentType: .text)
         }
         return Self.part(try writer.finish(), of: part)
@@ -119,7 +121,7 @@ final class GatheredSink: Sink {
         SinkPart(partition: sent.partition, attempt: written.attempt, bytes: written.bytes, token: written.token)
     }
 
-    // SAFETY: whoever has taken a part out of the table is the only one that knows it.
+    // SAFETY: the caller that has removed a part from the table holds the only reference to it.
     private struct Taken: @unchecked Sendable {
         let part: Part
     }
@@ -138,7 +140,7 @@ final class GatheredSink: Sink {
         }
     }
 
-    /// Gives up what attempts have sent that don't count.
+    /// Discards the parts of attempts that are not committed.
     private func discardRest() {
         self.parts.withLock { parts in
             for case .written(let writer) in parts.values { writer.discard() }

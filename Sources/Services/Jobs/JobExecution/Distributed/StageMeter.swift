@@ -1,20 +1,22 @@
 internal import JobsCore
 internal import WorkerService
 
-/// Tells from the figures of a batch job how busy the subtasks of its stages were lately.
+/// A meter that derives the recent rates and utilisation of a batch job's stages from its metrics.
 struct StageMeter {
     private var newest = (figures: WorkFigures.sum(of: []), milliseconds: Int64(0))
     private var before = (figures: WorkFigures.sum(of: []), milliseconds: Int64(0))
 
-    /// The moments that rates reach back to, the first of them: blocks are counted as a whole, and a slow map is at one for
-    /// longer than a period.
+    /// The samples over which rates are computed.
+    ///
+    /// They span several periods, because blocks are counted whole and a slow map can spend longer than a period on
+    /// one.
     private var earlier = [(figures: WorkFigures.sum(of: []), milliseconds: Int64(0))]
 
-    /// So long is what counts as lately, at least.
+    /// The minimum interval between samples.
     private static let periodMilliseconds: Int64 = 1_000
     private static let rateMilliseconds: Int64 = 5_000
 
-    /// Takes the figures of a moment, in milliseconds since the job began.
+    /// Records a sample, taken `milliseconds` after the start of the job.
     mutating func take(_ figures: WorkFigures, at milliseconds: Int64) {
         guard milliseconds - self.newest.milliseconds >= Self.periodMilliseconds else { return }
         self.before = self.newest
@@ -25,14 +27,16 @@ struct StageMeter {
         }
     }
 
-    /// By how much a figure grew in a second, in the last seconds.
+    /// Returns the average growth per second of a metric over the last few seconds.
     func perSecond(_ figure: KeyPath<WorkFigures, Int64>) -> Int64 {
         guard let first = self.earlier.first, self.newest.milliseconds > first.milliseconds else { return 0 }
         let growth = max(0, self.newest.figures[keyPath: figure] - first.figures[keyPath: figure])
         return growth * 1_000 / (self.newest.milliseconds - first.milliseconds)
     }
 
-    /// How the stages do; `parallelisms` are the numbers of their subtasks.
+    /// Returns the status of each stage.
+    ///
+    /// `parallelisms` has their subtask counts.
     func operators(_ figures: WorkFigures, of parallelisms: [Int]) -> [OperatorStatus] {
         let busy = [\WorkFigures.mapNanoseconds, \.reduceNanoseconds].map { path in
             self.newest.figures[keyPath: path] - self.before.figures[keyPath: path]
@@ -40,14 +44,14 @@ struct StageMeter {
         let came = [(figures.inputRecords, figures.inputBytes), (figures.receivedRows, figures.receivedBytes)]
         let time = (self.newest.milliseconds - self.before.milliseconds) * 1_000_000
         return zip(["map", "reduce"], parallelisms).enumerated().map { stage, shape in
-            // What was lost and is done again counts once, and so a period may have less than nothing.
+            // Lost work that is repeated is counted only once, so the difference for a period can be negative.
             let percent = time == 0 ? 0 : 100 * max(busy[stage], 0) / (time * Int64(shape.1))
             return OperatorStatus(
                 name: shape.0,
                 records: came[stage].0,
                 bytes: came[stage].1,
                 busyPercent: min(percent, 100),
-                // Readers store what they make, and a sink takes what it is given.
+                // There is no backpressure, because readers store their output and a sink accepts whatever it is given.
                 pressurePercent: 0,
                 watermark: nil
             )

@@ -4,26 +4,28 @@ package import Platform
 internal import Synchronization
 package import WorkerService
 
-/// Starts worker processes of jobs, wherever that is.
+/// A launcher of worker processes for jobs, on this machine or on other nodes.
 package protocol WorkerLauncher: Sendable {
-    /// Starts a process that connects to the manager of its job and serves it.
+    /// Starts a process that connects to the manager of its job and works for it.
     ///
     /// - Parameters:
-    ///   - worker: What the process calls itself.
-    ///   - manager: Where it connects to.
-    ///   - onEnd: Is called once when it has ended, on any thread, with how. Whatever it wrote to is then left alone.
+    ///   - worker: The identifier that the process uses.
+    ///   - manager: The address that the process connects to.
+    ///   - onEnd: Called once, on any thread, with the exit status. By then the process has stopped writing.
     /// - Returns: The process.
-    /// - Throws: It can't be started; `onEnd` isn't called.
+    /// - Throws: An error if the process cannot be started, in which case `onEnd` is not called.
     func launch(
         _ worker: WorkerID,
         manager: ManagerAddress,
         onEnd: @escaping @Sendable (ProcessEnd) -> Void
     ) throws(EnvironmentError) -> any LaunchedWorker
 
-    /// Is called from time to time by the thread that launches: finds places for workers that wait for one.
+    /// Retries the placement of workers that are waiting for a node.
+    ///
+    /// The launching thread calls this periodically.
     func lookAgain()
 
-    /// The same, where `onEnd` is called also for workers that were ended from here.
+    /// A variant of this launcher that also calls `onEnd` for workers that were stopped from here.
     var tellingAllEnds: any WorkerLauncher { get }
 }
 
@@ -32,16 +34,16 @@ extension WorkerLauncher {
     package var tellingAllEnds: any WorkerLauncher { self }
 }
 
-/// A worker process, from its start to its end.
+/// A handle to a launched worker process.
 package protocol LaunchedWorker: Sendable {
-    /// How people find it: a process id, a node.
+    /// A human-readable description that locates the process, such as a process ID or a node.
     var summary: String { get }
 
-    /// Ends it by force; returns at once.
+    /// Kills the process and returns immediately.
     func end()
 }
 
-/// Where workers find the manager of their job, and by what it knows them.
+/// The address of a job's manager, and the token with which its workers authenticate.
 package struct ManagerAddress: Hashable, Sendable {
     package let host: String
     package let port: Int
@@ -53,28 +55,31 @@ package struct ManagerAddress: Hashable, Sendable {
         self.token = token
     }
 
-    /// The variable of a worker process that holds the token: arguments can be read by everybody on the machine.
+    /// The environment variable that passes the token to a worker, because any user of the machine can read arguments.
     package static let tokenVariable = "WEIR_WORKER_TOKEN"
 }
 
-/// Starts workers on this machine, from the program that this process runs.
+/// A launcher that starts workers on this machine from this process's own executable.
 package struct ChildWorkerLauncher: WorkerLauncher {
-    /// The address at which they take connections of other workers.
+    /// The address at which the workers accept connections from other workers.
     private let host: String
 
-    /// Where those that run whole programs keep what they remember; nil for those that run subtasks.
+    /// The state directory of workers that run whole programs, or nil for workers that run subtasks.
     private let stateDirectory: String?
 
-    /// Where those that run subtasks store what they make for each other; nil where the job says so.
+    /// The directory in which workers that run subtasks store shuffle output, or nil if the job specifies it.
     private let outputDirectory: String?
 
-    /// The data of the node that they work for, in whose name they make and take connections; nil where none are secured.
+    /// The data directory of the node whose credentials the workers use for connections, or nil if connections are not
+    /// secured.
     private let credentials: String?
 
-    /// Where they put states that don't fit in memory: what is left there when one has ended is removed.
+    /// The directory to which workers spill state that does not fit in memory.
+    ///
+    /// Leftovers are removed when a worker exits.
     private let scratchDirectory: String
 
-    /// Gets what they write to standard error; nil: that goes to this process's.
+    /// The receiver of the workers' standard error, or nil to let them inherit that of this process.
     private let log: (@Sendable ([UInt8]) -> Void)?
 
     package init(
@@ -113,14 +118,14 @@ package struct ChildWorkerLauncher: WorkerLauncher {
         )
         let scratchDirectory = self.scratchDirectory
         return try ChildWorker(process, log: self.log ?? { _ in }) { end in
-            // Most are ended by force, and have no chance to do it.
+            // Most workers are killed and have no chance to clean up.
             LocalScratchSpace().removeLeftovers(in: scratchDirectory)
             onEnd(end)
         }
     }
 }
 
-/// A child process and the thread that reads what it says, and waits for its end.
+/// A child process, and the thread that reads its standard error and waits for it to exit.
 private final class ChildWorker: LaunchedWorker {
     private let process: ChildProcess
     private let thread: Mutex<PinnedThreads?>

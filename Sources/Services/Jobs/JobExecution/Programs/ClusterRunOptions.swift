@@ -2,38 +2,41 @@ package import ConnectorKit
 package import CoreTypes
 package import SecureChannels
 
-/// How jobs run over the nodes of a cluster.
+/// The options for running jobs on the nodes of a cluster.
 package struct ClusterRunOptions: Sendable {
     package var launcher: any WorkerLauncher
 
-    /// Where workers find this process.
+    /// The address at which workers reach this process.
     package var host: String
 
-    /// What people call the place of this process.
+    /// The human-readable name of this process's location.
     package var place = "this machine"
 
-    /// Has a batch job with so many readers read a source that not all nodes may see, if it is one; nil: all see the same.
+    /// Locates a batch source that not all nodes may be able to read, for the given number of readers.
     ///
-    /// `outputs` are the directories that earlier jobs of the program write.
+    /// It is nil, or returns nil, if all nodes see the same input. `outputs` are the directories that earlier jobs of
+    /// the program write.
     package var files:
         (@Sendable (ConnectorSettings, any Source, _ outputs: [String], _ readerCount: Int) -> LocatedInput?)?
 
-    /// On how many machines they are: each has as many processors and as much memory as this one, as far as anybody knows.
+    /// The number of machines that run workers.
+    ///
+    /// Each is assumed to have as many processors and as much memory as this one.
     package var machineCount: Int
 
-    /// Secures the connections to them, where those of the cluster are.
+    /// The TLS configuration for connections to workers, if the cluster uses TLS.
     package var security: NodeTLS?
 
     /// Receives the sink tickets before output is committed, and returns false if another run has replaced this one.
     package var mayCommit: @Sendable (_ tickets: [String]) -> Bool
 
-    /// Whether another run resumes from the output that the workers of this one have stored.
+    /// Returns whether another run will resume from the output that the workers of this run have stored.
     package var keepsOutput: @Sendable () -> Bool
 
-    /// The number of times that a job restarts lost subtasks; nil selects the default.
+    /// The number of times that a job restarts lost subtasks, or nil for the default.
     package var restartLimit: Int?
 
-    /// Runs the program's streams in a worker process; nil if they run in this one.
+    /// The queue that hands the program's streams to a worker process, or nil if they run in this process.
     package var streams: DelegatedStreams?
 
     package init(
@@ -53,12 +56,12 @@ package struct ClusterRunOptions: Sendable {
     }
 }
 
-/// The input of a batch job, and workers on nodes that see it.
+/// The input of a batch job, and a launcher for workers on the nodes that can read it.
 package struct LocatedInput: Sendable {
     package let source: any Source
     package let launcher: any WorkerLauncher
 
-    /// The places of the workers that can read a split; nil: all.
+    /// Returns the indices of the workers that can read a split, or nil if all can.
     package let places: @Sendable (SplitID) -> Set<Int>?
 
     package init(

@@ -21,7 +21,7 @@ package final class DelegatedStreams: Sendable {
             self.wakeup.signal()
         }
 
-        /// Blocks until the stream has ended; the result is nil if its worker reported none.
+        /// Blocks until the stream has ended, and returns its result or nil if its worker reported none.
         package func wait() -> ProgramResult? {
             while true {
                 if let result = self.outcome.withLock({ $0 }) { return result }
@@ -31,7 +31,7 @@ package final class DelegatedStreams: Sendable {
     }
 
     private struct State {
-        /// The streams that have not ended: at most one for each definition of the program.
+        /// The streams that have not ended, at most one for each definition in the program.
         var open: [StreamRequest] = []
         var tickets: [Ticket] = []
         var lastNumber: UInt64 = 0
@@ -45,9 +45,9 @@ package final class DelegatedStreams: Sendable {
 
     // MARK: The top level
 
-    /// Adds a stream, or attaches to the open one of that name, which an earlier evaluation of the top level has left.
+    /// Adds a stream, or attaches to an open stream of that name from an earlier evaluation of the top level.
     ///
-    /// - Returns: Nil if this evaluation has submitted the stream already and it still runs.
+    /// - Returns: A ticket, or nil if this evaluation has already submitted the stream and it is still running.
     package func submit(_ name: String, optionValues: [UInt8]) -> Ticket? {
         self.state.withLock { state in
             let known = state.open.first { $0.name == name }?.number
@@ -77,7 +77,9 @@ package final class DelegatedStreams: Sendable {
     /// Records that every form of the top level has been evaluated.
     package func noteEvaluated() { self.state.withLock { $0.isEvaluated = true } }
 
-    /// Releases a top level that has failed; the streams continue, because it may be evaluated again.
+    /// Releases a top level that has failed.
+    ///
+    /// The streams continue, because it may be evaluated again.
     package func detach() {
         let tickets = self.state.withLock { state in
             state.isEvaluated = false
@@ -90,7 +92,7 @@ package final class DelegatedStreams: Sendable {
 
     package var open: [StreamRequest] { self.state.withLock { $0.open } }
 
-    /// The names of the open streams; nil while the top level may still add some.
+    /// The names of the open streams, or nil while the top level may still add some.
     package var expectedNames: Set<String>? {
         self.state.withLock { $0.isEvaluated ? Set($0.open.map(\.name)) : nil }
     }

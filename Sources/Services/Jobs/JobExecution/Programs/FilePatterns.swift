@@ -1,14 +1,16 @@
 package import ConnectorKit
 internal import Platform
 
-/// Files that a job reads, as nodes ask each other for them: each may see others under the same names.
+/// The file patterns that a job reads, as sent between nodes.
+///
+/// The same pattern may match different files on each node.
 package struct FilePatterns: Hashable, Sendable {
     private static let constructor = "distributed-files"
     private static let recursionOption = "recursive"
 
     package var patterns: [String]
 
-    /// What the program says about directories; nil where it says nothing.
+    /// Whether directories are read recursively, or nil if the program does not specify it.
     package var isRecursive: Bool?
 
     package init(patterns: [String], isRecursive: Bool?) {
@@ -16,10 +18,10 @@ package struct FilePatterns: Hashable, Sendable {
         self.isRecursive = isRecursive
     }
 
-    /// Nil for a source that is the same wherever it is read.
+    /// Extracts the patterns of a source, or returns nil if the source is the same on every node.
     package init?(_ call: ConnectorSettings) {
         guard call.name == Self.constructor else { return nil }
-        // Each node may have another home directory.
+        // Resolve the home directory here, because it may differ between nodes.
         let home = ProcessEnvironment.value("HOME")
         self.patterns = call.arguments.compactMap { argument in
             if case .string(let text) = argument { LocalPath.resolved(text, home: home) } else { nil }
@@ -36,12 +38,12 @@ package struct FilePatterns: Hashable, Sendable {
         )
     }
 
-    /// Leaves out what lies in one of these directories; nil where nothing is left.
+    /// Returns the patterns outside these directories, or nil if there are none.
     package func without(directories: [String]) -> FilePatterns? {
         self.keeping { pattern in !directories.contains { Self.lies(pattern, in: $0) } }
     }
 
-    /// What lies in a directory; nil where nothing does.
+    /// Returns the patterns inside a directory, or nil if there are none.
     package func within(_ directory: String) -> FilePatterns? { self.keeping { Self.lies($0, in: directory) } }
 
     private func keeping(_ isMeant: (String) -> Bool) -> FilePatterns? {
@@ -55,10 +57,10 @@ package struct FilePatterns: Hashable, Sendable {
         return pattern.hasPrefix("/") == directory.hasPrefix("/") && names.starts(with: outer)
     }
 
-    /// A path may be written in several ways.
+    /// Splits a path into components, so that different spellings of it compare equal.
     private static func names(of path: String) -> [Substring] { path.split(separator: "/").filter { $0 != "." } }
 
-    /// One for each pattern.
+    /// The patterns, each as a separate value.
     package var parts: [FilePatterns] {
         self.patterns.map { pattern in
             var part = self

@@ -1,15 +1,15 @@
 package import Environment
 internal import Platform
 
-/// What a job of a cluster has written to a directory, line by line, for who asks over HTTP.
+/// A line-by-line reader of a cluster job's output directory, for the HTTP API.
 ///
-/// Parts appear as a whole, so that a stream's output can be read on where it ended.
+/// Part files appear atomically, so a client can resume reading a stream's output where it stopped.
 package struct JobOutput: Sendable {
-    /// Some lines, without their ends.
+    /// A page of lines, without their line terminators.
     package struct Page: Sendable {
         package internal(set) var lines: [String]
 
-        /// Where the next begins, which may have nothing yet.
+        /// The position at which the next page starts, which may have no data yet.
         package internal(set) var next: Place
 
         package init(lines: [String] = [], next: Place) {
@@ -18,15 +18,15 @@ package struct JobOutput: Sendable {
         }
     }
 
-    /// Behind what was read.
+    /// A read position in the output.
     package struct Place: Hashable, Sendable {
-        /// The name of a file; empty: before the first.
+        /// The name of a part file, or an empty string before the first.
         var part = ""
         var offset: Int64 = 0
 
         package init() {}
 
-        /// As ``text`` has it; nil for anything else.
+        /// Parses the format of ``text``, or returns nil for anything else.
         package init?(_ text: String) {
             let words = text.split(separator: ":", omittingEmptySubsequences: false)
             guard words.count == 2, let offset = Int64(words[1]), offset >= 0, !words[0].contains("/") else {
@@ -41,11 +41,13 @@ package struct JobOutput: Sendable {
 
     private static let partPrefix = "part-"
 
-    /// What is read at a time, and what a longer line may take.
+    /// The number of bytes read at a time.
+    ///
+    /// A longer line may take up to `lineBytesLimit`.
     private static let pageBytes = 256 << 10
     private static let lineBytesLimit = 16 << 20
 
-    /// Enough for what `_SUCCESS` says before it names the files.
+    /// The number of bytes that covers the fields of `_SUCCESS` before its list of files.
     private static let summaryBytes = 256
 
     private let directory: String
@@ -56,17 +58,19 @@ package struct JobOutput: Sendable {
         self.disk = disk
     }
 
-    /// Whether the directory holds the output of a batch job that wrote so many bytes: another node may have something else there.
+    /// Returns whether the directory holds the output of a batch job that wrote `bytes` bytes.
+    ///
+    /// Another node may have different files there.
     package func holds(bytes: Int64) -> Bool { self.summary.contains("\"bytes\":\(bytes),\"files\"") }
 
-    /// Whether one of these runs has written what is there; they are named by the tickets of their sinks.
+    /// Returns whether one of these runs, identified by their sink tickets, wrote the directory's contents.
     package func isOf(_ runs: Set<String>) -> Bool {
         guard !runs.isEmpty else { return false }
         let summary = self.summary
         return runs.contains { summary.hasPrefix("{\"run\":\"\($0)\"") }
     }
 
-    /// The beginning of what says that the output is complete; empty where nothing does.
+    /// The start of the `_SUCCESS` file, which marks the output as complete, or an empty string if there is none.
     private var summary: String {
         guard let file = try? self.disk.openFile("\(self.directory)/_SUCCESS"),
             let text = try? file.bytes(at: 0, count: Self.summaryBytes)
@@ -74,9 +78,9 @@ package struct JobOutput: Sendable {
         return String(decoding: text, as: UTF8.self)
     }
 
-    /// The lines from a place on; blocks the calling thread.
+    /// Reads a page of lines from a position, blocking the calling thread.
     ///
-    /// - Throws: Nothing can be read there.
+    /// Throws an error if the directory or a part cannot be read.
     package func page(from place: Place) throws(EnvironmentError) -> Page {
         var page = Page(next: place)
         let parts = try self.disk.list(self.directory).filter { $0.hasPrefix(Self.partPrefix) && $0 >= place.part }
@@ -87,7 +91,9 @@ package struct JobOutput: Sendable {
         return page
     }
 
-    /// Adds whole lines of the part at which the page is; the last of a file may lack its end.
+    /// Adds whole lines from the page's current part.
+    ///
+    /// The last line of a file may lack a terminator.
     private func read(_ page: inout Page) throws(EnvironmentError) {
         let file = try self.disk.openFile("\(self.directory)/\(page.next.part)")
         let size = try file.size
@@ -121,7 +127,7 @@ extension JobOutput.Place {
 }
 
 extension DiskFile {
-    /// Fewer where the file ends.
+    /// Reads `count` bytes, or fewer at the end of the file.
     fileprivate func bytes(at offset: Int64, count: Int) throws(EnvironmentError) -> [UInt8] {
         var problem: EnvironmentError?
         let bytes = unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, found in

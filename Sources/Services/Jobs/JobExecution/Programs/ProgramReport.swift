@@ -3,7 +3,7 @@ package import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// What a submitted program says and does, for those who ask for it later.
+/// A record of a submitted program's output and jobs, for later status requests.
 package final class ProgramReport: RunObserver {
     private struct State {
         var jobs: [JobSummary] = []
@@ -17,16 +17,18 @@ package final class ProgramReport: RunObserver {
 
     private let state = Mutex(State())
 
-    /// Gets each line at once.
+    /// The callback that receives each line immediately.
     private let echo: @Sendable (String) -> Void
 
     package init(echo: @escaping @Sendable (String) -> Void = { _ in }) { self.echo = echo }
 
-    /// Of what is printed and logged, the first lines.
+    /// The number of printed and logged lines that are kept.
+    ///
+    /// Later ones are dropped.
     private static let linesLimit = 200
     private static let lineBytesLimit = 200
 
-    /// A log message is echoed at greater length, because a warning ends with its advice.
+    /// The length limit for echoed log messages, which is higher because a warning ends with its advice.
     private static let echoedLengthLimit = 2_000
 
     package func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot) {
@@ -43,12 +45,12 @@ package final class ProgramReport: RunObserver {
     /// Whether a job or a stream has failed.
     package var hasFailure: Bool { self.state.withLock { $0.jobs.contains { $0.state == .failed } } }
 
-    /// The streams that run, each as the text of its ``StreamStatus``.
+    /// The running streams, each as the text of its ``StreamStatus``.
     package var streams: [String] {
         self.state.withLock { $0.running }.compactMap { $0.snapshot().stream?.status.text }
     }
 
-    /// Describes the first job that has failed.
+    /// A description of the first job that has failed.
     package var firstFailure: String? {
         self.state.withLock { $0.jobs.first { $0.state == .failed } }.map { "job \($0.name) failed: \($0.failure)" }
     }
@@ -71,18 +73,18 @@ package final class ProgramReport: RunObserver {
     /// Whether all top-level forms have been evaluated without an error.
     package var isEvaluated: Bool { self.state.withLock { $0.isEvaluated } }
 
-    /// Whether the nodes run its actors and services, and no top-level form has failed.
+    /// Whether the nodes are running the program's actors and services, and no top-level form has failed.
     package var isDeployed: Bool { self.state.withLock { $0.isDeployed && $0.topLevelFailure == nil } }
 
-    /// Names the actor types that run; nil if there are none.
+    /// A description of the running actor types, or nil if there are none.
     package var actorActivity: String? {
         self.state.withLock { $0.actors.isEmpty ? nil : "runs actors: \($0.actors.joined(separator: ", "))" }
     }
 
-    /// The batch jobs that run.
+    /// The running batch jobs.
     package var batches: [BatchStatus] { self.state.withLock { $0.running }.compactMap { $0.snapshot().batch } }
 
-    /// How far the batch jobs are that run, for people.
+    /// A human-readable summary of the progress of the running batch jobs.
     package var situation: String {
         let running = self.state.withLock { $0.running }
         guard !running.isEmpty else { return self.actorActivity ?? "evaluates its program" }
@@ -109,7 +111,9 @@ package final class ProgramReport: RunObserver {
         }
     }
 
-    /// JSON of at most `limit` bytes: what is too long has no lines, and then only the beginning of the failure.
+    /// Returns the result as JSON of at most `limit` bytes.
+    ///
+    /// If it is too long, the lines are dropped and the failure is truncated, and then the jobs are dropped too.
     package func text(failure: String?, limit: Int) -> String {
         let (jobs, lines) = self.state.withLock { ($0.jobs.map(Self.document), $0.lines) }
         let short = failure.map { String($0.prefix(4_000)) }
@@ -148,7 +152,7 @@ package final class ProgramReport: RunObserver {
 }
 
 extension ProgramResult {
-    /// Reads what ``ProgramReport/text(failure:limit:)`` gives.
+    /// Decodes the output of ``ProgramReport/text(failure:limit:)``.
     package init?(json: String) {
         guard let result = try? JSONDecoder().decode(ProgramResult.self, from: Data(json.utf8)) else { return nil }
         self = result

@@ -1,4 +1,4 @@
-/// What a submitted program came to, as its cluster keeps it and JSON of `/v1/jobs/ID` has it.
+/// The result of a submitted program, as stored by the cluster and returned as JSON by `/v1/jobs/ID`.
 package struct ProgramResult: Codable, Hashable, Sendable {
     package struct Job: Codable, Hashable, Sendable {
         package let name: String
@@ -12,7 +12,9 @@ package struct ProgramResult: Codable, Hashable, Sendable {
         package let outputBytes: Int64
         package let seconds: Double
 
-        /// Records that were left out, and some of them, as people read them; nil in what older versions kept.
+        /// The number of skipped records.
+        ///
+        /// `rejectedExamples` describes some of them. Both are nil in results from older versions.
         package let rejectedRecords: Int64?
         package let rejectedExamples: [String]?
     }
@@ -20,9 +22,9 @@ package struct ProgramResult: Codable, Hashable, Sendable {
     package let failure: String?
     package let jobs: [Job]
 
-    /// What it printed and logged.
+    /// The lines that the program printed and logged.
     package let lines: [String]
 
-    /// Milliseconds since 1970; nil in what older versions kept.
+    /// The end time in milliseconds since 1970, or nil in results from older versions.
     package var endedAt: Int64?
 }

@@ -1,27 +1,35 @@
 package import FluentSyntax
 package import JobsCore
 
-/// Watches a program run.
+/// An observer of a program run.
 ///
-/// Called from the program's and the jobs' threads.
+/// It is called from the program's and the jobs' threads.
 package protocol RunObserver: AnyObject, Sendable {
-    /// A job was submitted; `snapshot` may be asked for at any time until ``jobEnded(_:)``.
+    /// Reports that a job was submitted.
+    ///
+    /// `snapshot` may be called at any time until ``jobEnded(_:)``.
     func jobStarted(_ name: String, snapshot: @escaping @Sendable () -> JobSnapshot)
     func jobEnded(_ summary: JobSummary)
 
-    /// The nodes of a cluster run these types of actors for the program; none: not any more.
+    /// Reports the actor types that the cluster's nodes run for the program.
+    ///
+    /// An empty list means that they have stopped.
     func actorsRun(_ types: [String])
 
-    /// All top-level forms have been evaluated; actors, services and jobs may still run.
+    /// Reports that all top-level forms have been evaluated.
+    ///
+    /// Actors, services and jobs may still be running.
     func topLevelEvaluated()
 
-    /// A top-level form has failed; jobs that were submitted before it may still run.
+    /// Reports that a top-level form has failed.
+    ///
+    /// Jobs that were submitted before it may still be running.
     func topLevelFailed(_ reason: String)
 
-    /// What `println` prints: a line without its end, not always UTF-8.
+    /// Receives a line from `println`, which has no terminator and may not be valid UTF-8.
     func printLine(_ line: [UInt8])
 
-    /// `log-info` and its relatives, and notes of the engine.
+    /// Receives a message from `log-info`, a related function, or the engine.
     func log(_ level: LogLevel, _ message: String)
 }
 
@@ -37,18 +45,18 @@ package enum LogLevel: String, Sendable {
     case error
 }
 
-/// How a program ended.
+/// The outcome of a program run.
 package enum RunOutcome: Sendable {
     case finished
     /// A job or a top-level form failed, with a message that includes source positions.
     case failed(String)
-    /// The program doesn't check or compile, or a job's options are wrong.
+    /// The program failed its checks or did not compile, or a job's options are invalid.
     case refused([Diagnostic])
     case cancelled
 }
 
 extension RunOutcome {
-    /// How a program ended, and why it failed.
+    /// Returns the program's final state and, if it failed, the reason.
     package func ending(of source: SourceFile) -> (JobState, failure: String?) {
         switch self {
         case .finished: (.finished, nil)

@@ -1,7 +1,7 @@
 package import ConnectorKit
 internal import Synchronization
 
-/// Keeps what a simulated job writes, and nothing outside of this process changes.
+/// A sink that keeps a simulated job's output in memory, so that nothing outside this process changes.
 ///
 /// Isolation: any thread.
 package final class KeptSink: Sink {
@@ -14,10 +14,14 @@ package final class KeptSink: Sink {
     package let summary: String
     private let state = Mutex(State())
 
-    /// All parts of all attempts: a simulation is for samples.
+    /// The size limit for all parts of all attempts.
+    ///
+    /// Simulations are meant for sample data.
     private static let bytesLimit = 1 << 30
 
-    /// `summary`: Of the sink for which it stands.
+    /// Creates a sink.
+    ///
+    /// `summary` describes the real sink that it replaces.
     package init(insteadOf summary: String) {
         self.summary = summary
     }
@@ -40,7 +44,7 @@ package final class KeptSink: Sink {
 
     package func abort() { self.state.withLock { $0 = State() } }
 
-    /// What was committed, line by line, sorted: in which part a record is doesn't matter.
+    /// The committed lines, sorted so that it does not matter which part a record is in.
     package var lines: [String] {
         let parts = self.state.withLock { state in state.committed.compactMap { state.parts[$0.token] } }
         return parts.flatMap { part in

@@ -8,33 +8,34 @@ internal import Platform
 internal import Synchronization
 package import WorkerService
 
-/// Runs a batch job in one thread on workers that are late, slow and lost as a seed has it.
+/// A single-threaded simulation of a batch job, in which a seed determines how workers are delayed, slowed and lost.
 ///
-/// Its parts are those of a cluster: ``BatchCoordinator`` and ``WorkerFleet`` decide, subtasks read, store, exchange and reduce real
-/// records. Only processes, connections and clocks are made up. Equal seeds give equal runs.
+/// It uses the components of a real cluster. ``BatchCoordinator`` and ``WorkerFleet`` make the decisions, and subtasks
+/// read, store, exchange and reduce real records. Only processes, connections and clocks are simulated. Equal seeds
+/// give equal runs.
 ///
 /// ## Order of calls
-/// ``run()`` once.
+/// Call ``run()`` once.
 package final class SimulatedJob {
     package struct Settings: Sendable {
         package var seed: UInt64 = 0
         package var workerCount = 3
 
-        /// Workers that are lost at most.
+        /// The maximum number of workers to lose.
         package var lossLimit = 8
 
         package init() {}
     }
 
-    /// How a run went.
+    /// The result of a simulated run.
     package struct Outcome: Sendable {
         package let summary: JobSummary
         package fileprivate(set) var lostWorkers = 0
 
-        /// Those that were lost with all that they had stored.
+        /// The number of workers that were lost together with their stored output.
         package fileprivate(set) var lostDisks = 0
 
-        /// What happened in it, one thing after the other.
+        /// The number of simulation steps.
         package fileprivate(set) var stepCount = 0
     }
 
@@ -53,23 +54,25 @@ package final class SimulatedJob {
     private var random: SplitMix64
     private var workers: [Int: SteppedWorker] = [:]
 
-    /// Milliseconds since the job began.
+    /// The milliseconds since the job started.
     private var now: Int64 = 0
     private var lookedAt: Int64 = 0
     private var outcome: (lostWorkers: Int, lostDisks: Int, stepCount: Int) = (0, 0, 0)
 
-    /// Where everything takes longer.
+    /// The index of the slow worker.
     private let slowPlace: Int
 
-    /// Steps without an end are a defect.
+    /// The number of steps after which the run is assumed to be stuck because of a defect.
     private static let stepLimit = 2_000_000_000
 
+    /// Creates a simulation.
+    ///
     /// - Parameters:
-    ///   - job: What is run.
-    ///   - endpoints: What is listed and committed.
-    ///   - settings: What happens to it.
-    ///   - prepare: Makes what a worker runs: those at one place have the same disk.
-    ///   - wipe: Removes what workers at a place have stored.
+    ///   - job: The job to run.
+    ///   - endpoints: The source to list and the sinks to commit.
+    ///   - settings: The seed and the limits of the simulation.
+    ///   - prepare: Creates the job that a worker runs. Workers with the same index share a disk.
+    ///   - wipe: Removes what the workers with one index have stored.
     package init(
         _ job: CompiledJob,
         endpoints: WorkerEndpoints,
@@ -89,7 +92,7 @@ package final class SimulatedJob {
         coordination.shuffle = .stored
         coordination.workerCount = settings.workerCount
         coordination.isRepeatable = job.isRepeatable && endpoints.deadLetters == nil
-        // What is lost here says nothing about the records that were read.
+        // Simulated losses are unrelated to the records being read, so they must not fail the job.
         coordination.restartLimit = .max
         coordination.lossLimit = .max
         coordination.outputWeightBytes = Int64(1) << random.next(in: 10..<26)
@@ -117,7 +120,9 @@ package final class SimulatedJob {
         return self.report()
     }
 
-    /// Lists the splits; as on nodes with files of their own, some workers may not see all of them.
+    /// Lists the splits.
+    ///
+    /// As on nodes with local files, some workers may be unable to read some splits.
     private func enumerate() {
         let isSplit = self.random.chance(percent: 50)
         let readers = min(self.settings.workerCount, self.job.graph.stages[0].parallelism)
@@ -129,7 +134,7 @@ package final class SimulatedJob {
         self.state.step(input)
     }
 
-    /// Lets something happen to one of the workers, or time pass.
+    /// Advances the clock and applies a random event to one of the workers.
     private func advance() {
         self.now += Int64(self.random.next(in: 0..<4))
         if self.now - self.lookedAt >= 1_000 {
@@ -140,7 +145,7 @@ package final class SimulatedJob {
         guard !places.isEmpty else { return }
         let place = places[self.random.next(in: 0..<places.count)]
         guard let worker = self.workers[place] else { return }
-        // Rare enough that others get on in between.
+        // Losses are rare enough that the other workers make progress in between.
         if self.outcome.lostWorkers < self.settings.lossLimit, self.random.next(in: 0..<400) == 0 {
             return self.lose(worker)
         }
@@ -196,14 +201,14 @@ package final class SimulatedJob {
     }
 }
 
-/// Nobody ends it but the simulation.
+/// A placeholder for a worker process, which only the simulation ends.
 private struct SimulatedProcess: LaunchedWorker {
     let summary = "a simulated process"
 
     func end() {}
 }
 
-/// What a simulated job's manager has said to its workers, until they hear it.
+/// The queues of messages from a simulated job's manager that its workers have not received yet.
 private final class SimulatedLinks: WorkerLinks {
     private let orders = Mutex<[WorkerID: [ManagerMessage]]>([:])
 

@@ -3,9 +3,9 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// Reads everything that a checkpoint names, before anything is done on its word: blob by blob, on all processors.
+/// A check that reads every blob of a checkpoint, in parallel on all processors, before the checkpoint is used.
 ///
-/// Isolation: its threads take blobs from ``State``; one caller waits for them.
+/// Isolation: its threads take blobs from ``State``, and one caller waits for them.
 final class CheckpointVerification: Sendable {
     private struct State {
         var blobs: ArraySlice<CheckpointManifest.Blob>
@@ -16,7 +16,7 @@ final class CheckpointVerification: Sendable {
     private let store: any CheckpointStore
     private let state: Mutex<State>
 
-    /// State of fewer bytes is read before threads have been made.
+    /// The state size below which reading on one thread is faster than starting more threads.
     private static let bytesForThreads: Int64 = 4 << 20
 
     init(_ manifest: CheckpointManifest, of store: any CheckpointStore) {
@@ -25,7 +25,7 @@ final class CheckpointVerification: Sendable {
         self.state = Mutex(State(blobs: manifest.blobs[...]))
     }
 
-    /// - Throws: Something is damaged, or isn't there.
+    /// Reads all blobs, and throws an error if one is damaged or missing.
     func run() throws(CheckpointError) {
         let bytes = self.manifest.blobs.reduce(0) { $0 &+ $1.storedByteCount }
         let count = bytes < Self.bytesForThreads ? 1 : min(self.manifest.blobs.count, Processors.count)

@@ -5,18 +5,18 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// What a checkpoint is written from.
+/// The data from which a checkpoint is written.
 struct CheckpointDraft: Sendable {
-    /// Everything but blobs and pieces.
+    /// The manifest without its blobs and pieces.
     let manifest: CheckpointManifest
     let states: [(owner: StateOwner, snapshot: StageSnapshot)]
 
-    /// How far each source was read, by its number.
+    /// The read positions of each source, by source number.
     let positions: [Int: [StreamSplit]]
 }
 
-/// Writes and removes checkpoints, one after the other, on a thread of its own: encoding, compression and the disk hold
-/// nobody up.
+/// A writer that creates and removes checkpoints sequentially on its own thread, so that encoding, compression and disk
+/// I/O block no other thread.
 ///
 /// Isolation: one thread posts, waits and closes.
 final class CheckpointWriter: Sendable {
@@ -25,11 +25,13 @@ final class CheckpointWriter: Sendable {
     private let report: @Sendable (Int64, Result<CheckpointManifest, CheckpointError>) -> Void
     private let thread: WorkThread
 
-    /// The blobs that the newest checkpoint consists of: later ones name what hasn't changed since.
+    /// The blobs of the newest checkpoint, to which later checkpoints refer for unchanged state.
     private let known: Mutex<[CheckpointManifest.Blob]>
 
-    /// `base` is a checkpoint whose pieces later ones may name, `witness` says whether the positions of one may count, and `report`
-    /// gets the manifest of each checkpoint that exists, or why it doesn't.
+    /// Creates the writer and starts its thread.
+    ///
+    /// `base` is a checkpoint whose pieces later ones may reuse. `witness` validates the source positions of each
+    /// checkpoint. `report` receives the manifest of each completed checkpoint, or the error.
     init(
         _ store: any CheckpointStore,
         base: CheckpointManifest?,
@@ -44,7 +46,9 @@ final class CheckpointWriter: Sendable {
         self.thread.post { store.removeLeftovers() }
     }
 
-    /// As much waits as the coordinator wants done at once: one checkpoint, and the removal of some.
+    /// Queues a checkpoint.
+    ///
+    /// The coordinator bounds the queue to one checkpoint and some removals.
     func add(_ draft: CheckpointDraft) {
         self.thread.post {
             self.report(draft.manifest.number, Result { () throws(CheckpointError) in try self.write(draft) })
@@ -59,10 +63,10 @@ final class CheckpointWriter: Sendable {
         }
     }
 
-    /// Returns when everything that was asked for is done.
+    /// Waits until all queued work is done.
     func drain() { self.thread.drain() }
 
-    /// Ends the thread when everything that was asked for is done.
+    /// Finishes all queued work and stops the thread.
     func close() {
         self.thread.post { self.witness.close() }
         self.thread.drain()

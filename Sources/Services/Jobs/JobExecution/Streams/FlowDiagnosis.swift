@@ -4,19 +4,19 @@ internal import FluentSyntax
 internal import JobPlan
 internal import WorkerService
 
-/// Explains from the counters of a stream's operators why records do not reach its output.
+/// A diagnosis of why records do not reach a stream's output, based on the counters of its operators.
 struct FlowDiagnosis {
     let plan: StreamPlan
     let source: SourceFile
 
-    /// Those of the source, then those of each stage.
+    /// The findings of the source, followed by those of each stage.
     let findings: [OperatorFindings]
     let rejectedCount: Int64
 
-    /// The most fields that a message names.
+    /// The maximum number of fields that a message names.
     private static let fieldLimit = 5
 
-    /// Names the first operator that has taken records and passed none on since the stream started.
+    /// A description of the first operator that has received records and emitted none since the stream started.
     var droppingOperator: String? {
         if self.rejectedCount > 0, let first = self.findings.first?.steps, first.passed == 0,
             self.rejectedCount >= first.received
@@ -47,7 +47,7 @@ struct FlowDiagnosis {
         return "none of \(Self.records(flow.received)) has passed: \(last) dropped each sampled record that reached it"
     }
 
-    /// Names the fields that the program reads and that no sampled record has.
+    /// A description of the fields that the program reads and that no sampled record has.
     var missingFields: String? {
         let texts = zip(self.plan.probes, self.findings).compactMap { probe, found -> String? in
             let flow = found.steps
@@ -61,7 +61,7 @@ struct FlowDiagnosis {
         return texts.isEmpty ? nil : texts.joined(separator: "; ")
     }
 
-    /// Counts the records whose key is nil in a `deduplicate` or `join` without `:nil-key`.
+    /// A description of the records whose key is nil in a `deduplicate` or `join` without `:nil-key`.
     var nilKeys: String? {
         let texts = zip(self.plan.stages, self.findings.dropFirst()).compactMap { stage, found -> String? in
             guard found.nilKeyCount > 0, let name = Self.name(of: stage.operation) else { return nil }

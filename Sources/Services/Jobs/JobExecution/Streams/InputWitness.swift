@@ -3,24 +3,24 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// Which source of a stream a split is of, by its number, and what that source calls it.
+/// The origin of a stream's split, given as the number of its source and the source's own name for it.
 struct SourceSplit: Hashable, Sendable {
     let part: Int
     let localName: String
 }
 
-/// Has sources see, before a checkpoint exists, that its positions lie behind what was read before.
+/// A check, before each checkpoint completes, that its source positions continue the logs that were read before.
 ///
-/// The records up to which the checkpoint before had read must still be there: then everything since came from the same logs. So the
-/// positions of every checkpoint that exists are those of the logs that the job began with.
+/// The records up to which the previous checkpoint had read must still exist, which shows that everything since then
+/// came from the same logs. Every completed checkpoint therefore refers to the logs that the job started with.
 ///
-/// Isolation: called from one thread; the lock only says so to the compiler.
+/// Isolation: called from one thread. The lock only satisfies the compiler.
 final class InputWitness: Sendable {
     private struct State {
-        /// By the number of their source; nil: it needs none.
+        /// The witness of each source by number, or nil for a source that needs none.
         var witnesses: [Int: (any StreamWitness)?] = [:]
 
-        /// How far sources were read when that was last seen.
+        /// The read positions of the sources at their last successful check.
         var seen: [Int: [StreamSplit]]
     }
 
@@ -28,7 +28,9 @@ final class InputWitness: Sendable {
     private let fail: @Sendable (ConnectorError) -> Void
     private let state: Mutex<State>
 
-    /// `beginning` is where the job begins to read or goes on, by the numbers of its sources; `fail` ends it.
+    /// Creates the check.
+    ///
+    /// `beginning` has the positions at which the job starts or resumes, by source number. `fail` ends the job.
     init(
         _ sources: StreamSources,
         beginning: [Int: [StreamSplit]],
@@ -39,9 +41,9 @@ final class InputWitness: Sendable {
         self.state = Mutex(State(seen: beginning))
     }
 
-    /// Takes how far the sources were read, by their numbers.
+    /// Verifies the sources and records their new positions, given by source number.
     ///
-    /// - Throws: A log isn't the one that was read; the job is being ended.
+    /// If a log is not the one that was read before, this fails the job and throws an error.
     func check(_ positions: [Int: [StreamSplit]]) throws(CheckpointError) {
         let foreign = self.state.withLock { state -> ConnectorError? in
             for (part, splits) in positions.sorted(by: { $0.key < $1.key }) {
@@ -50,7 +52,7 @@ final class InputWitness: Sendable {
                 state.witnesses[part] = .some(made)
                 guard let witness = made else { continue }
                 do throws(ConnectorError) {
-                    // Where nothing can be told at present, the next checkpoint asks for the same records.
+                    // If the check is inconclusive, the next checkpoint checks the same records again.
                     if try witness.check(state.seen[part] ?? []) { state.seen[part] = splits }
                 } catch {
                     return error

@@ -6,10 +6,10 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// A sink that keeps what it is given in files until the checkpoint exists that it belongs to: what is delivered then is
-/// delivered exactly once.
+/// A sink that buffers records in files until their checkpoint completes, so that they are then delivered exactly once.
 ///
-/// Files lie in `outbox/` of the stream's state directory, one for each subtask and epoch that wrote anything.
+/// The files are stored in `outbox/` in the stream's state directory, one for each subtask and epoch that wrote
+/// anything.
 final class OutboxSink: StreamSink {
     private let base: any ExactlyOnceSink
     private let disk: any Disk
@@ -35,7 +35,7 @@ final class OutboxSink: StreamSink {
         try self.clean(keeping: Set(tokens))
     }
 
-    /// Removes what earlier runs left that no checkpoint counts as written.
+    /// Removes the files of earlier runs that no checkpoint refers to.
     private func clean(keeping tokens: Set<String>) throws(ConnectorError) {
         do {
             try self.disk.createDirectory(self.directory)
@@ -61,7 +61,7 @@ final class OutboxSink: StreamSink {
     }
 }
 
-/// Writes the records of one subtask to files.
+/// A writer that stores the records of one subtask in outbox files.
 final class OutboxWriter: StreamWriter {
     private let disk: any Disk
     private let directory: String
@@ -125,20 +125,22 @@ final class OutboxWriter: StreamWriter {
     func close() { self.file = nil }
 }
 
-/// Delivers what checkpoints hold, one after the other, on a thread of its own: it waits for the outside system.
+/// The delivery of checkpointed records, which runs sequentially on its own thread because it waits for the external
+/// system.
 ///
-/// Isolation: one thread asks and starts deliveries; they run on another.
+/// Isolation: one thread queries and starts deliveries, which run on another.
 final class OutboxDelivery: Sendable {
     struct State {
         var isBusy = false
         var isAbandoned = false
 
-        /// Why the last attempt failed, of what is tried again or has failed for good.
+        /// The error of the last attempt, whether it is being retried or has failed permanently.
         var failure: ConnectorError?
     }
 
-    /// One sink of the job, and who delivers for it.
-    // SAFETY: used by the thread that delivers alone, and before it starts by the one that makes it; any may interrupt it.
+    /// The delivery for one of the job's sinks.
+    // SAFETY: only the delivery thread uses it, and the creating thread before that starts; any thread may interrupt
+    // it.
     private struct Route: @unchecked Sendable {
         let delivery: any StreamDelivery
     }
@@ -150,14 +152,14 @@ final class OutboxDelivery: Sendable {
     private let state = Mutex(State())
     private let threads = Mutex<PinnedThreads?>(nil)
 
-    /// Rung when there is no point in waiting for the next attempt.
+    /// The wakeup that interrupts the wait before the next attempt.
     private let bell = Wakeup()
     private let clock = SystemMonotonicClock()
 
-    /// Whether the stream is to stop soon.
+    /// Returns whether the stream has been asked to stop.
     private let isStopping: @Sendable () -> Bool
 
-    /// How often somebody who waits for the next attempt looks whether the stream is to stop.
+    /// The interval at which the wait between attempts checks whether the stream is stopping.
     private static let lookMilliseconds: Int64 = 500
 
     init(
@@ -180,7 +182,7 @@ final class OutboxDelivery: Sendable {
 
     var partialCheckpoint: Int64? { (self.route.delivery as? any PartialDelivery)?.partialCheckpoint }
 
-    /// Fences whoever delivered before, and answers the checkpoint delivered last.
+    /// Fences earlier deliverers and returns the last checkpoint that was delivered.
     func open() throws(ConnectorError) -> Int64? {
         Failpoint.fenceBegun.reach()
         let marker = try self.route.delivery.open()
@@ -188,7 +190,8 @@ final class OutboxDelivery: Sendable {
         return marker
     }
 
-    /// Delivers a checkpoint's files now, and removes them; tries again what may succeed later, as long as ``DeliveryPatience`` has it.
+    /// Delivers a checkpoint's files and removes them, retrying transient errors for as long as ``DeliveryPatience``
+    /// allows.
     func deliver(_ tokens: [String], checkpoint: Int64, recorded: Int64?) throws(ConnectorError) {
         var patience = DeliveryPatience(now: self.now)
         while true {
@@ -209,7 +212,7 @@ final class OutboxDelivery: Sendable {
 
     private var isAbandoned: Bool { self.state.withLock { $0.isAbandoned } }
 
-    /// Returns earlier where the stream is to stop, or nobody wants the delivery any more.
+    /// Waits, but returns early if the stream starts to stop or the delivery is abandoned.
     private func wait(milliseconds: Int64) {
         let (end, wasStopping) = (self.now + milliseconds, self.isStopping())
         while !self.isAbandoned, self.isStopping() == wasStopping {
@@ -225,7 +228,7 @@ final class OutboxDelivery: Sendable {
         var reader: RecordFileReader?
         let outcome = try self.route.delivery.deliver(checkpoint: checkpoint, recorded: recorded) {
             () throws(ConnectorError) -> OutputBlock? in
-            // The transaction is open when records are asked for.
+            // The transaction is already open when records are requested.
             Failpoint.transactionBegun.reach()
             do throws(CheckpointError) {
                 while true {
@@ -266,14 +269,18 @@ final class OutboxDelivery: Sendable {
         }
     }
 
-    /// Begins to deliver; ``isBusy`` tells when it is done.
+    /// Starts a delivery.
+    ///
+    /// ``isBusy`` is true until it is done.
     func start(_ tokens: [String], checkpoint: Int64, recorded: Int64?, then wake: @escaping @Sendable () -> Void) {
         self.start(then: wake) { () throws(ConnectorError) in
             try self.deliver(tokens, checkpoint: checkpoint, recorded: recorded)
         }
     }
 
-    /// Begins to renew the marker; ``isBusy`` tells when it is done.
+    /// Starts renewing the marker.
+    ///
+    /// ``isBusy`` is true until that is done.
     func startRenewal(then wake: @escaping @Sendable () -> Void) {
         self.start(then: wake) { () throws(ConnectorError) in try self.route.delivery.renew() }
     }
@@ -305,14 +312,14 @@ final class OutboxDelivery: Sendable {
         }
     }
 
-    /// Has what is under way come to its end soon, whatever becomes of it: nothing is tried any more.
+    /// Interrupts the current delivery, whatever its outcome, and prevents further attempts.
     func abandon() {
         self.state.withLock { $0.isAbandoned = true }
         self.route.delivery.interrupt()
         self.bell.signal()
     }
 
-    /// Waits for the delivery that is under way.
+    /// Waits for the delivery in progress.
     func wait() { self.threads.withLock { $0.take()?.join() } }
 
     func close() {

@@ -3,15 +3,16 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A disk whose files wait for space while it is full: what a stream writes for its sinks can't be given up, so the stream is held up.
+/// A disk whose writes wait for free space while it is full, which stalls the stream because its sink output cannot be
+/// dropped.
 ///
-/// Threading: whoever writes waits.
+/// Threading: the writing thread blocks.
 final class PatientDisk: Disk {
     private static let lookMilliseconds: Int64 = 100
 
     private let base: any Disk
 
-    /// Whether the stream is to stop soon; nil: it has failed, and nobody wants what is written.
+    /// Returns whether the stream has been asked to stop, or nil if it has failed and its output is no longer needed.
     private let isStopping: @Sendable () -> Bool?
     private let state = Mutex<String?>(nil)
     private let clock = SystemMonotonicClock()
@@ -21,7 +22,7 @@ final class PatientDisk: Disk {
         self.isStopping = isStopping
     }
 
-    /// What is being waited for; nil: nothing is.
+    /// The error that is blocking a write, if any.
     var hindrance: String? { self.state.withLock { $0 } }
 
     func createFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
@@ -37,7 +38,7 @@ final class PatientDisk: Disk {
         try self.retry { () throws(EnvironmentError) in try self.base.synchronizeDirectory(path) }
     }
 
-    /// Nobody begins on a full disk.
+    /// Creates a directory without retrying, because a stream should not start on a full disk.
     func createDirectory(_ path: String) throws(EnvironmentError) { try self.base.createDirectory(path) }
 
     func createUnnamedFile(in directory: String) throws(EnvironmentError) -> any DiskFile {
@@ -48,7 +49,7 @@ final class PatientDisk: Disk {
     func remove(_ path: String) throws(EnvironmentError) { try self.base.remove(path) }
     func list(_ directory: String) throws(EnvironmentError) -> [String] { try self.base.list(directory) }
 
-    /// Does something that may be done again, until there is space for it or no more patience.
+    /// Retries an idempotent operation until there is space for it or the timeout expires.
     fileprivate func retry<Result>(_ attempt: () throws(EnvironmentError) -> Result) throws(EnvironmentError) -> Result
     {
         var since: Int64?
@@ -76,7 +77,9 @@ private final class PatientFile: DiskFile {
     private let base: any DiskFile
     private let disk: PatientDisk
 
-    /// Where the next bytes belong: of those that didn't fit some may be there.
+    /// The offset of the next append.
+    ///
+    /// It is tracked here because a failed write may have stored some of its bytes.
     private let end = Mutex<Int64>(0)
 
     init(_ base: any DiskFile, disk: PatientDisk) {

@@ -8,27 +8,31 @@ internal import Synchronization
 internal import Telemetry
 internal import WorkerService
 
-/// The sinks of a stream that deliver exactly once: their couriers, and how far each has come.
+/// The exactly-once sinks of a stream, with the progress of the delivery to each.
 struct StreamDeliveries {
-    /// The endpoints of the job, outboxes before the sinks that have one.
+    /// The job's endpoints, with an outbox in front of each exactly-once sink.
     private(set) var endpoints: StreamEndpoints
 
-    /// Why it can't be run.
+    /// The error that prevents the stream from running, if any.
     private(set) var problem: ConnectorError?
     private let job: StreamJob
     private var deliveries: [OutboxDelivery] = []
 
-    /// Where what isn't delivered waits.
+    /// The disk that holds undelivered output.
     private let disk: PatientDisk
 
-    /// For each courier the checkpoint that it delivers now.
+    /// The checkpoint that is being delivered to each sink.
     private var underWay: [WrittenOutput.Sink: Int64] = [:]
 
-    /// Sinks whose markers are being renewed, and when that is due.
+    /// The sinks whose markers are being renewed.
+    ///
+    /// `renewal` tracks when renewals are due.
     private var renewing: Set<WrittenOutput.Sink> = []
     private var renewal = MarkerRenewal<WrittenOutput.Sink>()
 
-    /// How long a stream that has failed waits for its couriers: the next one may fence them before they are at work again.
+    /// The time for which a failed stream waits for its deliveries to stop.
+    ///
+    /// The next run may fence them before they resume.
     private static let abandonPatience: Int64 = 15_000
     private static let lookMilliseconds: Int64 = 100
     private var spans: [WrittenOutput.Sink: OpenSpan] = [:]
@@ -97,7 +101,7 @@ struct StreamDeliveries {
         return OutboxSink(base, disk: self.disk, directory: outbox)
     }
 
-    /// Fences earlier runs, and delivers what the checkpoint holds that the job goes on from.
+    /// Fences earlier runs, and delivers the output of the checkpoint from which the job resumes.
     ///
     /// - Returns: The newest checkpoint that was ever delivered.
     mutating func open(from manifest: CheckpointManifest?) throws(ConnectorError) -> Int64 {
@@ -106,7 +110,7 @@ struct StreamDeliveries {
             let marker = try delivery.open()
             let recorded = try self.recorded(delivery.sink)
             newest = max(newest, marker ?? 0, recorded ?? 0, delivery.partialCheckpoint ?? 0)
-            // One that is there may be about to be forgotten.
+            // An existing marker may be about to expire, so only a missing one is treated as fresh.
             if marker == nil { self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
             let number = manifest?.number ?? 0
             if !self.job.options.allowsDuplicates {
@@ -151,7 +155,7 @@ struct StreamDeliveries {
         }
     }
 
-    /// - Returns: Whether it could be recorded: a full disk may have space again.
+    /// Records a delivery, or returns false if the disk is full so that the caller can retry later.
     private func record(_ number: Int64, _ sink: WrittenOutput.Sink) throws(ConnectorError) -> Bool {
         do throws(CheckpointError) {
             try self.job.options.store?.recordDelivery(of: number, to: sink.rawValue)
@@ -163,10 +167,10 @@ struct StreamDeliveries {
         }
     }
 
-    /// Whether anything isn't delivered yet.
+    /// Whether a delivery or a marker renewal is in progress.
     var areBusy: Bool { !self.underWay.isEmpty || !self.renewing.isEmpty }
 
-    /// Why something can't be kept, or is being delivered again; nil: nothing is.
+    /// The reason why output cannot be stored or a delivery is being retried, if any.
     var hindrance: String? {
         if let full = self.disk.hindrance { return "results wait for space on disk: \(full)" }
         let delivery = self.deliveries.first { self.underWay[$0.sink] != nil && $0.failure != nil }
@@ -175,7 +179,8 @@ struct StreamDeliveries {
         }
     }
 
-    /// Begins to deliver what a checkpoint holds, as a part of that span, and renews the markers of sinks that were silent for long.
+    /// Starts delivering a checkpoint's output under `span`, and renews the markers of sinks that have been idle for a
+    /// long time.
     mutating func start(_ outputs: [WrittenOutput], checkpoint: Int64, under span: OpenSpan?) {
         for delivery in self.deliveries {
             let tokens = outputs.filter { $0.sink == delivery.sink }.map(\.token)
@@ -193,25 +198,25 @@ struct StreamDeliveries {
         }
     }
 
-    /// Records what was delivered meanwhile.
-    ///
-    /// - Throws: Something couldn't be delivered.
+    /// Records the deliveries that have finished, and throws the error of one that has failed.
     mutating func check() throws(ConnectorError) {
         for delivery in self.deliveries where !delivery.isBusy {
             if self.renewing.remove(delivery.sink) != nil { try self.noteRenewal(by: delivery) }
             guard let number = self.underWay[delivery.sink] else { continue }
             self.spans.removeValue(forKey: delivery.sink)?.end(failure: delivery.failure?.message)
             if let failure = delivery.failure { throw failure }
-            // On a full disk it is recorded later; until then the marker of the sink alone says so.
+            // If the disk is full, the delivery is recorded later. Until then, only the sink's marker shows it.
             guard try self.record(number, delivery.sink) else { continue }
             self.renewal.noteMove(of: delivery.sink, now: self.job.now)
             self.underWay[delivery.sink] = nil
         }
     }
 
-    /// A temporary failure is retried later, because nothing waits to be delivered.
+    /// Records the result of a marker renewal.
     ///
-    /// - Throws: The failure is permanent: for example, another run has fenced this one.
+    /// A temporary failure is retried later, because no output is waiting.
+    ///
+    /// Throws an error if the failure is permanent, for example because another run has fenced this one.
     private mutating func noteRenewal(by delivery: OutboxDelivery) throws(ConnectorError) {
         guard let failure = delivery.failure else { return self.renewal.noteMove(of: delivery.sink, now: self.job.now) }
         if failure.retry == .never { throw failure }
@@ -224,7 +229,7 @@ struct StreamDeliveries {
         try self.check()
     }
 
-    /// The stream has failed: what is under way is given up.
+    /// Aborts the deliveries in progress after the stream has failed.
     mutating func abandon() {
         for delivery in self.deliveries { delivery.abandon() }
         let end = self.job.now + Self.abandonPatience

@@ -4,12 +4,12 @@ internal import JobPlan
 internal import Synchronization
 internal import WorkerService
 
-/// What a stream finds odd about the times of its records is said once.
+/// The one-time warnings about suspicious event times and keys in a stream's records.
 extension StreamJob {
-    /// Says what wasn't said yet.
+    /// Logs the warnings that have not been logged yet.
     func tellFindings() {
         self.tellNilKeys()
-        // A wrong unit explains times from the future.
+        // Check the unit first, because a wrong unit also explains times in the future.
         guard
             let text = self.unitText ?? self.counters.findings.lazy.compactMap({ self.futureText($0) }).first
         else { return }
@@ -31,7 +31,9 @@ extension StreamJob {
         )
     }
 
-    /// Warns once of nil keys: at the end if the input ends, because the count is final then, and otherwise at the first.
+    /// Warns once about nil keys.
+    ///
+    /// A bounded stream warns at the end, when the count is final, and any other at the first such record.
     private func tellNilKeys() {
         let isDue = self.state.withLock {
             !$0.hasToldNilKeys && ($0.worker == nil || !self.endpoints.sources.areBounded)
@@ -60,7 +62,7 @@ extension StreamJob {
             + "windows give results when that time has come, or at the end of the input"
     }
 
-    /// Which record moved time furthest, where records were late for it.
+    /// A description of the record that advanced event time the most, if any records were late.
     var lateCause: String? {
         guard self.counters.lateRecords > 0,
             let leap = self.counters.findings.compactMap(\.leap).max(by: { left, right in

@@ -4,12 +4,12 @@ internal import Platform
 internal import Synchronization
 package import WorkerService
 
-/// How a stream is spread over worker processes.
+/// The settings for distributing a stream over worker processes.
 package struct StreamDistribution: Sendable {
     package var settings: DistributedStream.Settings
     package var launcher: any WorkerLauncher
 
-    /// Takes what people should know.
+    /// The receiver of warnings for the user.
     package var note: @Sendable (String) -> Void
 
     package init(
@@ -24,7 +24,7 @@ package struct StreamDistribution: Sendable {
 }
 
 extension StreamJob {
-    /// What runs its subtasks.
+    /// Creates the local or distributed execution that runs the stream's subtasks.
     func makeExecution(endpoints: StreamEndpoints, begin: StreamStart) -> any StreamExecution {
         guard let distribution = self.distribution else {
             return StreamWorker(
@@ -57,7 +57,7 @@ extension StreamJob {
         )
     }
 
-    /// Ends the other processes, and returns when they have ended, where that can be seen from here.
+    /// Stops the worker processes, and waits for them to exit if that can be observed from here.
     func endProcesses() {
         let processes = self.state.withLock { state in
             defer { state.processes = [] }
@@ -68,21 +68,22 @@ extension StreamJob {
 
     private func lose(_ reason: String) {
         self.state.withLock { state in
-            // What failed before is why the others ended.
+            // If there was an earlier failure, it is the reason why the workers ended.
             if state.failure == nil { state.hasLostWorker = true }
         }
         let advice = self.canBeginAgain ? "" : "; with --state DIR it would go on from its newest checkpoint"
         self.fail(JobFailure(.transient, message: reason + advice))
     }
 
-    /// Why it ended, where that is the loss of another process: it may be begun again from its newest checkpoint.
+    /// The failure message if the stream ended because a worker process was lost, in which case it can restart from its
+    /// newest checkpoint.
     package var lossOfWorker: String? {
         self.state.withLock { $0.hasLostWorker ? $0.failure?.message : nil }
     }
 
-    /// Whether there is a place from which it may go on.
+    /// Whether the stream has a checkpoint store from which it can resume.
     package var canBeginAgain: Bool { self.options.store != nil }
 
-    /// Whether a checkpoint of it has completed.
+    /// Whether the stream has completed a checkpoint.
     package var hasProgressed: Bool { self.state.withLock { $0.figures.completedCheckpoints > 0 } }
 }

@@ -8,10 +8,12 @@ internal import Synchronization
 internal import WorkerService
 
 extension StreamJob {
-    /// The record that showed that the input isn't in order of time, where that was assumed.
+    /// The record that showed that the input is not in time order, if that order was assumed.
     package var disorder: TimedPlace? { self.state.withLock { $0.disorder } }
 
-    /// Notes how it is doing; called every tick.
+    /// Samples the stream's metrics.
+    ///
+    /// It is called on every tick.
     func sample() {
         self.tellFindings()
         let now = self.now
@@ -36,7 +38,7 @@ extension StreamJob {
         }
     }
 
-    /// Everything that a view shows of it.
+    /// The metrics and status that are displayed for the stream.
     var figures: StreamFigures {
         let now = self.now
         let wall = SystemWallClock().millisecondsSince1970
@@ -62,7 +64,7 @@ extension StreamJob {
         status.writtenAt = wall
         status.warning = self.counters.warning ?? state.deliveryProblem
         status.checkpointProblem = state.checkpointProblem
-        // Where windows are kept until everything is read no split holds time back more than others.
+        // If windows are kept until the input ends, no split holds back event time more than another.
         status.slowestSplit = self.stream.order == .unknown ? nil : self.counters.slowestSplit
         status.inputRecords = self.counters.inputRecords
         status.outputRecords = self.counters.outputRecords
@@ -71,7 +73,7 @@ extension StreamJob {
         status.silence = state.monitor.silence
         status.watermark = self.counters.watermark
         status.watermarkStill = state.monitor.watermarkStill
-        // Where windows are kept until everything is read none of them closes before.
+        // If windows are kept until the input ends, none of them closes earlier.
         if self.stream.order != .unknown { status.closingTime = self.counters.closingTime }
         status.waitingKeys = Int64(self.counters.state.keyCount)
         let silent = self.counters.silentSplits
@@ -130,7 +132,9 @@ extension StreamJob {
         }
     }
 
-    /// Writes the figures where `weir why` finds them; one that can't be written is written again.
+    /// Writes the status file that `weir why` reads.
+    ///
+    /// Errors are ignored, because the file is rewritten periodically.
     func writeStatus() {
         guard let directory = self.options.stateDirectory else { return }
         try? StatusFile(disk: LocalDisk(), directory: directory).write(self.figures.status)

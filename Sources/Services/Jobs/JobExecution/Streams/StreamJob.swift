@@ -9,9 +9,9 @@ internal import Synchronization
 package import Telemetry
 package import WorkerService
 
-/// Runs one stream in this process: performs what ``CheckpointCoordinator`` decides.
+/// One stream that runs in this process, driven by the decisions of ``CheckpointCoordinator``.
 ///
-/// Isolation: ``run()`` blocks the calling thread and is called once; everything else from any thread.
+/// Isolation: ``run()`` blocks the calling thread and is called once. Everything else may be called from any thread.
 package final class StreamJob: Sendable {
     struct State {
         var phase = JobState.created
@@ -19,28 +19,28 @@ package final class StreamJob: Sendable {
         var ended = 0
         var failure: JobFailure?
 
-        /// The record that showed that the input isn't in order of time, where that was assumed.
+        /// The record that showed that the input is not in time order, if that order was assumed.
         var disorder: TimedPlace?
 
-        /// Whether it was said what is odd about event times.
+        /// Whether the warning about suspicious event times has been logged.
         var hasToldFindings = false
         var hasToldNilKeys = false
 
         /// The warning that the restored state was computed with other parameters or definitions.
         var changedDefinitions: String?
 
-        /// Whether another process that ran a part of it was lost.
+        /// Whether a worker process of the stream was lost.
         var hasLostWorker = false
         var processes: [any LaunchedWorker] = []
         var isStopping = false
 
-        /// What it waits for before it begins to read.
+        /// A description of what the stream is waiting for before it starts to read.
         var startWait: String?
 
-        /// Whether its figures were written meanwhile.
+        /// Whether the status file was written while the stream was starting.
         var isStartShown = false
 
-        /// Whether its windows are lost when it stops, because nobody keeps them.
+        /// Whether the stream's open windows are lost when it stops, because no checkpoint keeps them.
         var isCancelled = false
         var events: [StreamEvent] = []
         var splits: [SplitProgress] = []
@@ -50,16 +50,16 @@ package final class StreamJob: Sendable {
         var loads = SubtaskLoads()
         var spans = StreamSpans()
 
-        /// Why the newest checkpoint that was given up was, where none has completed since.
+        /// The reason why the last checkpoint was abandoned, if none has completed since.
         var checkpointProblem: String?
 
-        /// Why output is being delivered again; nil: none is.
+        /// The reason why a delivery is being retried, if any.
         var deliveryProblem: String?
 
-        /// Since when the output of a checkpoint is under way to its sink.
+        /// The time at which the current delivery of a checkpoint's output started.
         var deliveringSince: Int64?
 
-        /// When the first record had been taken.
+        /// The time at which the first record was read.
         var firstRecordAt: Int64?
         var checkpoint: (number: Int64, milliseconds: Int64, bytes: Int64, endedAt: Int64)?
     }
@@ -70,7 +70,7 @@ package final class StreamJob: Sendable {
     let source: SourceFile
     let options: StreamOptions
 
-    /// Nil where all of it runs in this process.
+    /// The distribution over worker processes, or nil if the whole stream runs in this process.
     let distribution: StreamDistribution?
     private let trace: SpanParent?
     let counters: StreamCounters
@@ -78,8 +78,10 @@ package final class StreamJob: Sendable {
     let wakeup = Wakeup()
     let started = SystemMonotonicClock().now
 
-    /// Prepares a run; `source` is the program that the stream's functions come from, for messages, and `trace` where its spans
-    /// belong.
+    /// Prepares a run.
+    ///
+    /// `source` is the program that contains the stream's functions, used in error messages. `trace` is the parent of
+    /// its spans.
     package init(
         id: JobID,
         stream: CompiledStream,
@@ -99,7 +101,7 @@ package final class StreamJob: Sendable {
         self.counters = StreamCounters(parallelism: stream.parallelism, stageCount: stream.stageCount)
     }
 
-    /// Milliseconds since it was started.
+    /// The milliseconds since the stream started.
     var now: Int64 { (SystemMonotonicClock().now - self.started).milliseconds }
 
     /// Runs the stream until its input ends, it fails, or it is stopped.
@@ -107,7 +109,7 @@ package final class StreamJob: Sendable {
         self.state.withLock { $0.spans = StreamSpans(self.stream.name, under: self.trace) }
         var runner = StreamRunner(job: self)
         runner.run()
-        // The worker reports to this job: each would keep the other.
+        // Break the reference cycle with the worker, which reports to this job.
         self.state.withLock { $0.worker = nil }
         self.endProcesses()
         self.tellFindings()
@@ -116,7 +118,7 @@ package final class StreamJob: Sendable {
         return summary
     }
 
-    /// Asks it to stop: with a last checkpoint where there is a place for it.
+    /// Requests a stop, after a final checkpoint if the stream has a checkpoint store.
     package func cancel() {
         self.state.withLock { $0.isStopping = true }
         self.wakeup.signal()
@@ -146,7 +148,7 @@ package final class StreamJob: Sendable {
     private func summary() -> JobSummary {
         var figures = self.figures
         figures.note = figures.note ?? figures.status.warning
-        // The warning of a stream that does not end has only the count at the first such record.
+        // For an unbounded stream, the earlier warning had only the count at the first such record.
         if !self.endpoints.sources.areBounded { figures.note = figures.note ?? figures.status.nilKeys }
         let (phase, failure, rejected) = self.state.withLock { ($0.phase, $0.failure, $0.rejected) }
         return JobSummary(
@@ -175,14 +177,16 @@ package final class StreamJob: Sendable {
     }
 }
 
-/// What the subtasks of a stream report to its thread.
+/// An event that is reported to a stream's own thread.
 enum StreamEvent {
     case snapshot(SubtaskSnapshot, StreamSubtaskID, checkpoint: Int64)
 
-    /// A checkpoint exists, or couldn't be written.
+    /// A checkpoint was written, or writing it failed.
     case stored(Int64, Result<CheckpointManifest, CheckpointError>)
 
-    /// A subtask has come to its end: this is its part of the next checkpoint, and but for the outputs of all behind that.
+    /// A subtask has finished.
+    ///
+    /// The snapshot is its part of the next checkpoint and, without the outputs, of all later ones.
     case finished(SubtaskSnapshot, StreamSubtaskID)
 }
 
@@ -224,7 +228,9 @@ extension StreamJob: StreamReport {
         self.wakeup.signal()
     }
 
-    /// Stops everything; the first failure is the job's.
+    /// Cancels all subtasks.
+    ///
+    /// The first failure becomes the job's failure.
     func fail(_ failure: JobFailure) {
         let worker = self.state.withLock { state -> (any StreamExecution)? in
             if state.failure == nil { state.failure = failure }
@@ -236,7 +242,7 @@ extension StreamJob: StreamReport {
 }
 
 extension Duration {
-    /// Whole milliseconds.
+    /// The duration in whole milliseconds.
     var milliseconds: Int64 {
         let (seconds, attoseconds) = self.components
         return seconds * 1_000 + attoseconds / 1_000_000_000_000_000

@@ -1,5 +1,6 @@
-/// How a stream has been doing in the last few seconds, from samples of its counters: a pure value, times in milliseconds of a
-/// clock that never goes back.
+/// The rates and load of a stream over the last few seconds, computed from samples of its counters.
+///
+/// It is a pure value, and its times are milliseconds of a monotonic clock.
 struct StreamMonitor {
     struct Sample {
         var now: Int64
@@ -7,23 +8,25 @@ struct StreamMonitor {
         var outputRecords: Int64
         var watermark: Int64?
 
-        /// Which share of the subtasks of each stage waits at the moment, 0…1.
+        /// The fraction of source subtasks that are currently blocked, from 0 to 1.
+        ///
+        /// `blockedWriters` is the same for the writers.
         var blockedSources: Double
         var blockedWriters: Double
 
-        /// Of each operator, the one that reads first.
+        /// The sample of each operator, starting with the source.
         var operators: [Operator] = []
     }
 
     struct Operator: Hashable {
-        /// Of all its subtasks, since they were begun.
+        /// The total busy time of the operator's subtasks since they started.
         var busyNanoseconds: Int64
 
-        /// Which share of them waits at the moment for the next ones, or a sink.
+        /// The fraction of the subtasks that are currently blocked by the next operator or a sink.
         var blocked: Double
     }
 
-    /// How far back means reach, and samples kept at most.
+    /// The period over which averages are computed, in milliseconds.
     private static let span: Int64 = 5_000
     private static let sampleLimit = 128
 
@@ -38,7 +41,7 @@ struct StreamMonitor {
         while self.samples.count > 2, self.isOld(self.samples[1]) { self.samples.removeFirst() }
     }
 
-    /// Whether one before this sample isn't needed.
+    /// Returns whether the samples before this one are no longer needed.
     private func isOld(_ sample: Sample) -> Bool {
         guard let last = self.samples.last else { return false }
         return last.now - sample.now >= Self.span || self.samples.count > Self.sampleLimit
@@ -47,15 +50,18 @@ struct StreamMonitor {
     var inputPerSecond: Int64 { self.perSecond(\.inputRecords) }
     var outputPerSecond: Int64 { self.perSecond(\.outputRecords) }
 
-    /// Milliseconds since records came, and since event time moved, at the last sample.
+    /// The milliseconds without input at the last sample.
+    ///
+    /// `watermarkStill` is the time since event time last advanced.
     var silence: Int64 { self.since(self.inputAt) }
     var watermarkStill: Int64 { self.since(self.movedAt) }
 
-    /// Percent.
+    /// The average percentage of source subtasks that were blocked.
     var sourcePressure: Int { self.percent(\.blockedSources) }
     var windowPressure: Int { self.percent(\.blockedWriters) }
 
-    /// Percent for which the subtasks of an operator were at work, and waited for the next ones or a sink.
+    /// Returns the percentages of time for which an operator's subtasks were busy, and were blocked by the next
+    /// operator or a sink.
     func load(ofOperator place: Int, subtaskCount: Int) -> (busy: Int, pressure: Int) {
         let known = self.samples.filter { $0.operators.indices.contains(place) }
         guard let first = known.first, let last = known.last else { return (0, 0) }

@@ -1,25 +1,25 @@
 package import JobsCore
 package import Storage
 
-/// How a stream is to be run: what the command line says.
+/// The command-line options for running a stream.
 package struct StreamOptions: Sendable {
-    /// Where checkpoints live; nil: none are taken.
+    /// The checkpoint store, or nil to take no checkpoints.
     package var store: (any CheckpointStore)?
 
-    /// Where that is, and where what isn't delivered waits.
+    /// The directory that holds the checkpoint store and undelivered output.
     package var stateDirectory: String?
     package var checkpoints = CheckpointCoordinator.Configuration()
 
-    /// Whether it goes on from the newest checkpoint that can be read.
+    /// Whether the stream resumes from the newest readable checkpoint.
     package var resumes = false
 
-    /// The checkpoint of another place to begin from; ``store`` is empty then.
+    /// A checkpoint in another store to start from, in which case ``store`` is empty.
     package var beginning: (store: any CheckpointStore, number: Int64)?
 
-    /// Milliseconds without input after which it stops by itself; nil: never.
+    /// The milliseconds without input after which the stream stops, or nil to never stop for that reason.
     package var untilIdle: Int64?
 
-    /// Whether all windows are fired when it is stopped, as if event time had come to its end.
+    /// Whether all windows fire when the stream is stopped, as if event time had reached its end.
     package var drains = false
 
     /// Returns whether a job of the same program that feeds this stream is running.
@@ -34,36 +34,38 @@ package struct StreamOptions: Sendable {
     /// Whether output that may have been delivered may be delivered again.
     package var allowsDuplicates = false
 
-    /// Takes what people should know while it runs.
+    /// The receiver of warnings while the stream runs.
     package var warn: @Sendable (String) -> Void = { _ in }
 
-    /// What people should know of this run from the beginning.
+    /// A warning about this run that is known before it starts.
     package var note: String?
 
     package init() {}
 }
 
-/// What a running stream has done so far, beside what any job has.
+/// The metrics of a running stream, in addition to those that every job has.
 package struct StreamFigures: Hashable, Sendable {
     package var status = StreamStatus()
 
-    /// Keys of windows whose result was given.
+    /// The number of window results emitted, one for each key of a window.
     package var firings: Int64 = 0
 
-    /// Bytes of state in memory, and of windows that are on disk.
+    /// The size of the state in memory.
+    ///
+    /// `stateDiskBytes` is the size of the windows on disk.
     package var stateBytes: Int64 = 0
     package var stateDiskBytes: Int64 = 0
     package var stateKeys: Int64 = 0
     package var completedCheckpoints: Int64 = 0
     package var abandonedCheckpoints: Int64 = 0
 
-    /// Why the last one that was given up was.
+    /// The reason why the last abandoned checkpoint failed.
     package var checkpointProblem: String?
 
-    /// Which record moved time furthest, where others were late.
+    /// A description of the record that advanced event time the most, if other records were late.
     package var lateCause: String?
 
-    /// What was found when it went on from an earlier run: a checkpoint that is damaged.
+    /// A warning about the run, such as a damaged checkpoint that was found on resuming.
     package var note: String?
 
     package init() {}

@@ -7,23 +7,25 @@ internal import Platform
 internal import Storage
 internal import WorkerService
 
-/// What a stream goes on from: the newest checkpoint that can be read, or nothing.
+/// The starting point of a stream, which is the newest readable checkpoint if there is one.
 struct StreamRecovery {
     private(set) var manifest: CheckpointManifest?
     private(set) var start = StreamStart()
     private(set) var splits: [String: SplitProgress] = [:]
 
-    /// Keeps other runs out of the state directory.
+    /// The lock that keeps other runs out of the state directory.
     private var lock: DirectoryLock?
 
-    /// Checkpoints that exist, oldest first, and the largest number that was ever used.
+    /// The existing checkpoints, oldest first.
+    ///
+    /// `lastNumber` is the highest number ever used.
     private(set) var retained: [Int64] = []
     private(set) var lastNumber: Int64 = 0
 
-    /// Why it can't be run.
+    /// The error that prevents the stream from running, if any.
     private(set) var problem: ConnectorError?
 
-    /// What people should know: a newer checkpoint was damaged.
+    /// The warning that a newer checkpoint was damaged.
     private(set) var note: String?
 
     /// The warning that the restored state was computed with other parameters or definitions.
@@ -72,15 +74,17 @@ struct StreamRecovery {
         return recovery
     }
 
-    /// Begins from a checkpoint of another place, where there is one.
+    /// Starts from a checkpoint in another store, if one was specified.
     private mutating func begin(_ job: StreamJob) {
         guard self.problem == nil, let (store, number) = job.options.beginning else { return }
         self.restore([number], from: store, for: job, isOwn: false)
-        // What that run wrote is its own business.
+        // The output of the other run is not this run's to deliver.
         self.manifest = nil
     }
 
-    /// Restores the first that can be read; `isOwn` says whether the run's own checkpoints go there as well.
+    /// Restores the first readable checkpoint.
+    ///
+    /// `isOwn` is whether this run writes its own checkpoints to the same store.
     private mutating func restore(
         _ numbers: [Int64],
         from store: any CheckpointStore,
@@ -124,7 +128,7 @@ struct StreamRecovery {
         )
     }
 
-    /// The most changed definitions that a warning names.
+    /// The maximum number of changed definitions that a warning names.
     private static let changeLimit = 5
 
     private static func changedDefinitions(_ manifest: CheckpointManifest, _ job: StreamJob, lost: [String]) -> String?
@@ -146,13 +150,13 @@ struct StreamRecovery {
             + "intended, restore the old definitions or start without the checkpoint"
     }
 
-    /// The operators whose state the job as it is now can't read, in the order of their names.
+    /// Returns the sorted names of the operators whose state the current job cannot read.
     private static func lostOperators(_ manifest: CheckpointManifest, _ job: StreamJob) -> [String] {
         let now = manifest.job == job.stream.name ? job.stream.operatorShapes : [:]
         return manifest.operators.filter { now[$0.key] != $0.value }.map(\.key).sorted()
     }
 
-    /// Why what a checkpoint overtook can't go on to where it was going.
+    /// Returns an error if the in-flight records of an unaligned checkpoint cannot be restored into the current job.
     private static func channelMismatch(_ manifest: CheckpointManifest, _ job: StreamJob) -> ConnectorError? {
         let stream = job.stream
         let channels = Set(manifest.pieces.map(\.owner.operatorID))
@@ -177,7 +181,7 @@ struct StreamRecovery {
         return ConnectorError(.user, retry: .never, message)
     }
 
-    /// Why the state of a checkpoint isn't that of the job as it is now.
+    /// Returns an error if the state in a checkpoint is incompatible with the current job.
     private static func mismatch(_ manifest: CheckpointManifest, _ job: StreamJob) -> ConnectorError? {
         let name = job.stream.name
         guard manifest.job == name || job.options.allowsDrop else {

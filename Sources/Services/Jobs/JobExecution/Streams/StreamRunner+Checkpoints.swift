@@ -8,11 +8,11 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// Performs what ``CheckpointCoordinator`` decides.
+/// The execution of the decisions of ``CheckpointCoordinator``.
 extension StreamRunner {
     mutating func take(_ snapshot: SubtaskSnapshot, of subtask: StreamSubtaskID, checkpoint number: Int64) {
         self.ledger.add(snapshot.outputs, of: number)
-        // One that was given up meanwhile: nobody will read what was handed over.
+        // If the checkpoint has been abandoned in the meantime, its snapshot will never be read.
         guard self.coordinator.pendingNumber == number else { return self.worker.settle(number, isStored: false) }
         self.parts[number, default: [:]][subtask] = snapshot
         let index = subtask.position(in: self.job.stream) * self.job.stream.parallelism + subtask.index
@@ -61,7 +61,8 @@ extension StreamRunner {
         }
     }
 
-    /// What holds the checkpoints may be gone for good: whoever wants the process to end mustn't wait for it.
+    /// Fails a stream whose final checkpoint keeps failing, because the store may be gone permanently and the stop must
+    /// not hang.
     private func failStop() {
         let problem = self.job.state.withLock { $0.checkpointProblem } ?? "it can't be written"
         let seconds = CheckpointCoordinator.stopPatience / 1_000
@@ -79,7 +80,7 @@ extension StreamRunner {
         self.writer?.add(self.draft(parts, outputs, number))
     }
 
-    /// A checkpoint was written, or can't be.
+    /// Handles the success or failure of writing a checkpoint.
     mutating func noteStored(_ number: Int64, _ result: Result<CheckpointManifest, CheckpointError>) {
         let now = self.job.now
         switch result {
@@ -93,7 +94,7 @@ extension StreamRunner {
             }
             self.perform(self.coordinator.step(.stored(number, now: now)))
         case .failure(let error):
-            // The job goes on: the checkpoint before is still there, and the next one may succeed.
+            // The job continues, because the previous checkpoint still exists and the next one may succeed.
             self.job.state.withLock { state in
                 state.figures.checkpointProblem = "checkpoint \(number): \(error)"
                 state.checkpointProblem = state.figures.checkpointProblem
@@ -102,9 +103,10 @@ extension StreamRunner {
         }
     }
 
-    /// The checkpoint at the end of the input: there is no state any more, and what was written last counts.
+    /// Writes the checkpoint at the end of the input, which has no state and commits the last output.
     ///
-    /// Behind a last checkpoint that somebody asked for nothing was read or written: that one stays the newest.
+    /// Does nothing after a requested final checkpoint, because nothing has been read or written since and that one
+    /// must stay the newest.
     mutating func writeEnd(_ outputs: [WrittenOutput]) throws(ConnectorError) {
         guard let store = self.job.options.store else { return }
         if self.isSuspended { return }
@@ -134,8 +136,10 @@ extension StreamRunner {
         self.endNumber = number
     }
 
-    /// Removes the checkpoints that the one at the end is enough for, and attempts of runs that were killed before this one's
-    /// first; the thread that writes checkpoints has ended.
+    /// Removes the checkpoints that the end-of-input checkpoint supersedes, and incomplete ones from runs that were
+    /// killed earlier.
+    ///
+    /// The thread that writes checkpoints must have ended.
     mutating func removeSurplus() {
         guard let number = self.endNumber, let store = self.job.options.store else { return }
         for surplus in self.coordinator.ended(number) { store.remove(surplus) }
@@ -183,7 +187,7 @@ extension StreamRunner {
                 states.append((StateOwner(operatorID: operatorID, subtask: subtask.index), snapshot))
             }
         }
-        // Splits that were read to their end before a restart are no subtask's any more.
+        // Splits that were fully read before a restart no longer belong to any subtask.
         let named = Set(manifest.splits.map(\.name))
         manifest.splits += self.recovery.splits.values
             .filter { $0.isFinished && !named.contains($0.name) }
@@ -191,7 +195,7 @@ extension StreamRunner {
         return CheckpointDraft(manifest: manifest, states: states, positions: self.positions(of: manifest.splits))
     }
 
-    /// Where sources go on, as they name it, by their number.
+    /// Returns the positions at which the sources resume, by source number and with each source's own split names.
     private func positions(of splits: [SplitProgress]) -> [Int: [StreamSplit]] {
         var positions: [Int: [StreamSplit]] = [:]
         for split in splits {
@@ -203,7 +207,7 @@ extension StreamRunner {
         return positions
     }
 
-    /// How far time is before the stage of a subtask: what it has taken, or what it takes with what was overtaken.
+    /// Records the watermark at the input of a subtask's stage, including any watermark among the in-flight records.
     private static func note(
         _ part: SubtaskSnapshot,
         of subtask: StreamSubtaskID,
@@ -216,7 +220,7 @@ extension StreamRunner {
         manifest.stageWatermarks[id] = max(manifest.stageWatermarks[id] ?? WatermarkTracker.none, watermark)
     }
 
-    /// What a checkpoint overtook on its way to a subtask, as a state of its own.
+    /// Wraps the in-flight records that a checkpoint overtook on their way to a subtask as a separate state.
     private static func channels(
         _ inFlight: InFlightElements,
         before stage: Int,
@@ -234,7 +238,7 @@ extension StreamRunner {
         return (owner, StageSnapshot(pieces: [piece], keyCount: 0, watermark: inFlight.watermark))
     }
 
-    /// Begins to deliver what a checkpoint lets out, which ends it.
+    /// Starts delivering a checkpoint's output, and ends the checkpoint's span.
     private mutating func deliver(_ outputs: [WrittenOutput], checkpoint number: Int64) {
         let span = self.job.state.withLock { $0.spans.parent(checkpoint: number) }
         self.deliveries.start(outputs, checkpoint: number, under: span)

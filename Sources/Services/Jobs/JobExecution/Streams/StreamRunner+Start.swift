@@ -7,15 +7,17 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// What a stream waits for before it begins.
+/// The startup of a stream, which may wait for external systems.
 extension StreamRunner {
-    /// Milliseconds after which figures are written that say what it waits for, again and again.
+    /// The interval at which the status file is rewritten while the stream waits.
     private static let lookMilliseconds: Int64 = 500
 
-    /// What answers so soon after a stop was asked for is still waited for: the stream then stops as it does later on.
+    /// The grace period after a stop request.
+    ///
+    /// If the external system responds within it, the stream starts and then stops normally.
     private static let patienceMilliseconds: Int64 = 500
 
-    /// Has the sinks ready for what comes from here on.
+    /// Prepares the sinks for a new or resumed run.
     func prepare() throws(ConnectorError) {
         for (name, sink) in self.sinks {
             guard let manifest = self.recovery.manifest else {
@@ -34,9 +36,9 @@ extension StreamRunner {
         }
     }
 
-    /// Does something that may wait for an outside system, and says meanwhile what it waits for.
+    /// Runs `body`, which may block on an external system, and reports in the meantime what the stream is waiting for.
     ///
-    /// - Throws: What `body` throws, or that the stream was stopped: nobody waits for `body` then.
+    /// Rethrows the error of `body`. If the stream is stopped first, it throws an error without waiting for `body`.
     func waiting<Value: Sendable>(
         for place: String,
         _ body: @escaping @Sendable () throws(ConnectorError) -> Value
@@ -66,7 +68,7 @@ extension StreamRunner {
         self.job.writeStatus()
     }
 
-    /// The stream doesn't begin: it failed, or somebody has stopped it.
+    /// Records that the stream did not start, because it failed or was stopped.
     func noteFailedStart(_ error: ConnectorError) {
         self.job.state.withLock { state in
             guard !state.isStopping else {
@@ -77,16 +79,16 @@ extension StreamRunner {
             state.failure = state.failure ?? JobFailure(error)
             state.phase = .failed
         }
-        // Where nothing was written there is no directory either.
+        // If no status was written, the state directory may not exist.
         if self.job.state.withLock({ $0.isStartShown }) { self.job.writeStatus() }
     }
 }
 
-/// What came of a call into an outside system.
+/// The result of a call to an external system, shared between threads.
 private final class OutsideOutcome<Value: Sendable>: Sendable {
     private let state = Mutex<Result<Value, ConnectorError>?>(nil)
 
-    /// Nil as long as there is none.
+    /// The result, or nil until the call has returned.
     var result: Result<Value, ConnectorError>? { self.state.withLock { $0 } }
 
     func set(_ result: Result<Value, ConnectorError>) { self.state.withLock { $0 = result } }

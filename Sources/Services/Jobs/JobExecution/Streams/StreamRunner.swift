@@ -7,22 +7,22 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// The thread of a stream: starts its subtasks, tells them the time, and sees its checkpoints through.
+/// The control thread of a stream, which starts its subtasks, sends them ticks, and drives its checkpoints.
 struct StreamRunner {
     let job: StreamJob
     let worker: any StreamExecution
 
-    /// Nil where no checkpoints are taken, and before the first may be.
+    /// The checkpoint writer, or nil if no checkpoints are taken or the stream has not started.
     private(set) var writer: CheckpointWriter?
     var coordinator: CheckpointCoordinator
     var ledger = EpochLedger<WrittenOutput>()
     var parts: [Int64: [StreamSubtaskID: SubtaskSnapshot]] = [:]
     var startedAt: [Int64: Int64] = [:]
 
-    /// What the subtasks that have ended are in every checkpoint from then on.
+    /// The snapshots of finished subtasks, which are included in every later checkpoint.
     var finished: [StreamSubtaskID: SubtaskSnapshot] = [:]
     private var splitCount = 0
-    /// Which source each split is of, and what that calls it.
+    /// The source of each split, and the source's own name for it.
     private(set) var knownSplits: [String: SourceSplit] = [:]
     private var hasAssigned = false
     private var silence: SilenceWatch?
@@ -34,17 +34,19 @@ struct StreamRunner {
     let recovery: StreamRecovery
     private(set) var witness: InputWitness?
 
-    /// Checkpoints to be removed at the end: until then windows may still be read from them.
+    /// The checkpoints to remove at the end.
+    ///
+    /// Until then, windows may still be read from them.
     var surplus: [Int64] = []
 
-    /// The checkpoint at the end of the input, once what belongs to it was delivered.
+    /// The number of the end-of-input checkpoint, once its output has been delivered.
     var endNumber: Int64?
     var deliveries: StreamDeliveries
 
-    /// Milliseconds between two ticks.
+    /// The interval between ticks.
     private static let tickMilliseconds: Int64 = 100
 
-    /// Milliseconds between two writings of the figures that `weir why` reads.
+    /// The interval between writes of the status file that `weir why` reads.
     private static let statusMilliseconds: Int64 = 1_000
 
     init(job: StreamJob) {
@@ -71,7 +73,7 @@ struct StreamRunner {
         var isPrepared = false
         do throws(ConnectorError) {
             if let problem = self.recovery.problem ?? self.deliveries.problem { throw problem }
-            // Output that is there is replaced only once it is known that there is something to read.
+            // List the input first, so that existing output is replaced only if there is something to read.
             let splits = try self.findSplits()
             let tables = try TableSource.read(
                 self.job.endpoints.tables,
@@ -87,7 +89,7 @@ struct StreamRunner {
             self.assign(splits)
             self.fixBeginning()
         } catch {
-            // Whoever begins the stream again finds its sinks free.
+            // Release the sinks, so that a restarted stream can use them.
             if isPrepared { for (_, sink) in self.sinks { sink.abortStream() } }
             return self.noteFailedStart(error)
         }
@@ -126,7 +128,7 @@ struct StreamRunner {
         }
     }
 
-    /// Output of a later checkpoint would come again.
+    /// Throws an error, unless duplicates are allowed, because the output of a later checkpoint would be written again.
     func refuseRepetition(of newest: Int64, from number: Int64) throws(ConnectorError) {
         guard !self.job.options.allowsDuplicates else { return }
         let what = newest == .max ? "the output of the end" : "the output of checkpoint \(newest)"
@@ -154,7 +156,8 @@ struct StreamRunner {
         return found.filter { $0.split == nil || !self.recovery.isFinished($0.name) }.map { self.assigned($0) }
     }
 
-    /// Says so where nothing that a checkpoint knows is found again: the same files by another path would be read twice.
+    /// Warns if none of the checkpoint's splits is found again, because the same files under another path would be read
+    /// twice.
     private func warnOfOtherNames(_ found: [FoundSplit]) {
         guard let known = self.recovery.splits.keys.min(), !found.isEmpty,
             found.allSatisfy({ self.recovery.splits[$0.name] == nil })
@@ -166,7 +169,7 @@ struct StreamRunner {
         self.job.state.withLock { $0.figures.note = $0.figures.note ?? note }
     }
 
-    /// Where a split goes on, or begins.
+    /// Returns a split with the position at which it resumes or starts.
     private func assigned(_ split: FoundSplit) -> AssignedSplit {
         let known = self.recovery.splits[split.name]
         return AssignedSplit(
@@ -177,7 +180,8 @@ struct StreamRunner {
         )
     }
 
-    /// Has a first checkpoint taken at once: where a source begins at its end, that is elsewhere after a loss.
+    /// Requests a first checkpoint immediately, because a source that starts at its end would start elsewhere after a
+    /// crash.
     private mutating func fixBeginning() {
         let options = self.job.options
         guard options.store != nil, options.checkpoints.interval != nil, self.recovery.manifest == nil,
@@ -186,7 +190,7 @@ struct StreamRunner {
         self.perform(self.coordinator.step(.requested(now: self.job.now)))
     }
 
-    /// Deals splits to the reading subtasks in turn.
+    /// Assigns splits to the source subtasks round-robin.
     private mutating func assign(_ splits: [AssignedSplit]) {
         let parallelism = self.job.stream.parallelism
         var shares = Array(repeating: [AssignedSplit](), count: parallelism)
@@ -197,7 +201,8 @@ struct StreamRunner {
         }
         let isBounded = self.job.endpoints.sources.areBounded
         for (subtask, share) in shares.enumerated() {
-            // Also of none: a subtask must know that it has nothing to read.
+            // The first assignment is sent even if it is empty, because a subtask must know that it has nothing to
+            // read.
             if !share.isEmpty || !self.hasAssigned { self.worker.post(.add(share), to: subtask) }
             if isBounded { self.worker.post(.noMoreSplits, to: subtask) }
         }
@@ -219,7 +224,7 @@ struct StreamRunner {
             self.job.wakeup.wait(milliseconds: Self.tickMilliseconds)
         }
         self.takeEvents()
-        // One that is being written counts.
+        // A checkpoint that is still being written must be completed.
         self.writer?.drain()
         self.takeEvents()
     }
@@ -234,13 +239,13 @@ struct StreamRunner {
             self.job.fail(JobFailure(error))
         }
         let isFailing = self.job.state.withLock { $0.failure != nil }
-        // A checkpoint begins when the one before it is delivered: at most one isn't.
+        // A checkpoint starts only after the previous one has been delivered, so at most one is undelivered.
         guard !isFailing, !self.deliveries.areBusy else { return }
         if !self.isStopRequested, self.isStopDue(now) { self.requestStop(now) }
         if self.job.options.store != nil { self.perform(self.coordinator.step(.tick(now: now))) }
     }
 
-    /// Keeps what is told of the stream up to date.
+    /// Updates the stream's metrics and status file.
     private mutating func show(_ now: Int64) {
         self.job.sample()
         let (isBusy, hindrance) = (self.deliveries.areBusy, self.deliveries.hindrance)
@@ -280,7 +285,7 @@ struct StreamRunner {
             case .finished(let snapshot, let subtask):
                 self.finished[subtask] = SubtaskSnapshot(content: snapshot.content, outputs: [])
                 guard let number = self.coordinator.pendingNumber, self.parts[number]?[subtask] == nil else {
-                    // What it wrote behind its part of that one belongs to the next.
+                    // Output that the subtask wrote after its part of the pending checkpoint belongs to the next one.
                     self.ledger.add(snapshot.outputs, of: self.coordinator.upcomingNumber)
                     continue
                 }
@@ -337,7 +342,7 @@ struct StreamRunner {
         return ConnectorError(.external, retry: .never, message)
     }
 
-    /// Behind a last checkpoint where there is a place for one and no window is to be fired.
+    /// Stops the stream, after a final checkpoint if it has a checkpoint store and is not draining.
     private mutating func requestStop(_ now: Int64) {
         self.isStopRequested = true
         if self.isSuspending {
@@ -353,10 +358,10 @@ struct StreamRunner {
         self.post(.stop(fires: self.job.options.drains))
     }
 
-    /// Whether a stop leaves a checkpoint from which the stream may go on.
+    /// Whether a stop leaves a checkpoint from which the stream can resume.
     private var isSuspending: Bool { self.job.options.store != nil && !self.job.options.drains }
 
-    /// Whether it has stopped so.
+    /// Whether the stream has stopped with such a checkpoint.
     var isSuspended: Bool { self.hasStopped && self.isSuspending }
 
     func commit(_ outputs: [WrittenOutput]) throws(ConnectorError) {
@@ -366,7 +371,8 @@ struct StreamRunner {
         }
     }
 
-    /// Everything has stopped: what was written behind the last checkpoint is committed where that is right.
+    /// Finishes the stream after all subtasks have stopped, committing the output since the last checkpoint unless the
+    /// stream failed.
     private mutating func end() {
         let (failure, isCancelled) = self.job.state.withLock { ($0.failure, $0.isCancelled && $0.isStopping) }
         let outputs = self.ledger.remainder
@@ -381,7 +387,7 @@ struct StreamRunner {
             try self.commit(outputs)
             self.deliveries.close()
             for (_, sink) in self.sinks {
-                // One that was stopped isn't complete, though what was written stays.
+                // A stopped stream's output is not marked as complete, although what was written is kept.
                 if self.isSuspended || isCancelled { sink.abortStream() } else { try sink.endStream() }
             }
             self.removeSurplus()

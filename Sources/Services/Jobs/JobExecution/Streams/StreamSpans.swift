@@ -2,9 +2,10 @@ internal import CoreTypes
 internal import Telemetry
 internal import WorkerService
 
-/// The spans of one life of a stream: its subtasks, and each checkpoint down to what it lets out.
+/// The trace spans of one run of a stream, which cover its subtasks and each checkpoint up to the delivery of its
+/// output.
 ///
-/// Isolation: whoever holds the stream's lock.
+/// Isolation: the stream's lock.
 struct StreamSpans {
     private var stream: OpenSpan?
     private var subtasks: [StreamSubtaskID: OpenSpan] = [:]
@@ -13,11 +14,13 @@ struct StreamSpans {
     private struct Checkpoint {
         let whole: OpenSpan
 
-        /// What is being done for it.
+        /// The span of the checkpoint's current step.
         var step: OpenSpan
     }
 
-    /// Begins that of the stream; without a parent there are none.
+    /// Starts the stream's span.
+    ///
+    /// Without a parent, no spans are recorded.
     init(_ stream: String = "", under parent: SpanParent? = nil) {
         self.stream = parent?.begin("stream \(stream)")
     }
@@ -48,14 +51,14 @@ struct StreamSpans {
         self.checkpoints[number] = Checkpoint(whole: whole, step: whole.begin("gather state"))
     }
 
-    /// Its last step is over, and another begins.
+    /// Ends the checkpoint's current step and starts the next.
     mutating func go(_ step: String, checkpoint number: Int64) {
         guard let checkpoint = self.checkpoints[number] else { return }
         checkpoint.step.end()
         self.checkpoints[number]?.step = checkpoint.whole.begin(step)
     }
 
-    /// Where what the checkpoint lets out belongs, which may take longer than the checkpoint.
+    /// Returns the parent span for the delivery of a checkpoint's output, which may outlast the checkpoint.
     func parent(checkpoint number: Int64) -> OpenSpan? { self.checkpoints[number]?.whole }
 
     mutating func end(checkpoint number: Int64, bytes: Int64? = nil, failure: String? = nil) {
@@ -67,7 +70,7 @@ struct StreamSpans {
 
     // MARK: End
 
-    /// Ends all of them with the stream.
+    /// Ends the stream's span and all that are still open.
     mutating func end(_ summary: JobSummary) {
         for subtask in self.subtasks.keys { self.end(subtask, failure: "the stream ended before it") }
         for number in self.checkpoints.keys { self.end(checkpoint: number, failure: "the stream ended before it") }

@@ -3,13 +3,13 @@ internal import FoundationEssentials
 internal import JobsCore
 internal import Telemetry
 
-/// Answers what other nodes ask this one: about the jobs that it manages, and about what lies on its disks.
+/// A responder to requests from other nodes about the jobs that this node manages and the files on its disks.
 struct JobQuestions: Sendable {
-    /// What this node manages at a moment, by jobs.
+    /// A snapshot of the jobs that this node manages.
     struct Managed: Sendable {
         let runs: [UInt64: any ManagedRun]
 
-        /// Why others haven't begun.
+        /// The reason why each of the other jobs has not started.
         let waiting: [UInt64: String]
     }
 
@@ -20,9 +20,11 @@ struct JobQuestions: Sendable {
     let traces: NodeTraces
     let histories: FigureHistories
 
-    /// Workers that this node runs at once.
+    /// The number of workers that this node can run concurrently.
     let slotCount: Int
 
+    /// Responds to a request.
+    ///
     /// `give` is called once, on any thread.
     func answer(_ request: [UInt8], _ managed: Managed, _ give: @escaping @Sendable (NodeReply) -> Void) {
         do {
@@ -61,13 +63,15 @@ struct JobQuestions: Sendable {
         }
     }
 
-    /// An answer that only the dashboard needs; nodes of older versions give none.
+    /// Returns a JSON reply, which only the dashboard needs.
+    ///
+    /// Nodes of older versions send none.
     private static func json(_ value: some Encodable) -> NodeReply {
-        // Texts and numbers always encode.
+        // Encoding strings and numbers cannot fail.
         .bytes((try? JSONEncoder().encode(value)).map { Array($0) } ?? [])
     }
 
-    /// Ends what is being copied and read.
+    /// Stops the copies and reads in progress.
     func close() {
         self.savepoints.close()
         self.files.close()

@@ -5,20 +5,20 @@ package import JobsCore
 internal import Platform
 package import Telemetry
 
-/// What is asked of the nodes that run jobs: nothing of it stands in the catalog.
+/// The requests to the nodes that run jobs, for information that is not in the catalog.
 extension JobsClient {
     private static let questionMilliseconds: Int64 = 500
     private static let figuresMilliseconds: Int64 = 1_000
 
-    /// What the workers of a job said last, by node; nothing of nodes that don't answer.
+    /// Returns the recent log output of a job's workers by node, omitting nodes that do not respond.
     package func logs(of job: UInt64) async -> [(node: ReplicaID, text: [UInt8])] {
         await self.answers(to: .log(job: job), from: await self.node.workerNodes.map(\.id))
     }
 
-    /// The spans of a trace that nodes still have, in the order of their beginnings.
+    /// Returns the spans of a trace that the nodes still have, ordered by start time.
     package func spans(of id: TraceContext.TraceID) async -> [RecordedSpan] {
         let answers = await self.answers(to: .trace(id), from: await self.node.members.map(\.id))
-        // What nodes of another version know can't be read here.
+        // Skip responses from nodes of another version, which cannot be decoded.
         let spans = answers.flatMap { (try? [RecordedSpan](message: $0.text)) ?? [] }
         return spans.sorted { ($0.startedAt, $0.context.span) < ($1.startedAt, $1.context.span) }
     }
@@ -52,7 +52,7 @@ extension JobsClient {
     /// Copies the newest checkpoints of a job's streams to `directory/STREAM/checkpoint-N` on a node's disk.
     ///
     /// - Returns: The paths of the copies.
-    /// - Throws: Why there is none; the node was lost meanwhile.
+    /// - Throws: An error if no copy could be made or the node was lost in the meantime.
     package func save(
         _ job: UInt64,
         to directory: String
@@ -75,13 +75,13 @@ extension JobsClient {
         throw .node("this node is being stopped")
     }
 
-    /// The answer comes at once.
+    /// The timeout of each save request, to which the node normally responds immediately.
     private static let saveMilliseconds: Int64 = 10_000
 
-    /// How a job is doing, from whoever manages it; nil where there is no more to say than the catalog does.
+    /// Returns a job's progress from the node that manages it, or nil if there is nothing to add to the catalog.
     package func progress(of job: JobCatalog.Job) async -> JobProgressReport? {
         let question = NodeQuestion.progress(job: job.id)
-        // The leader knows why one waits that nobody manages.
+        // The leader knows why a job without a manager is waiting.
         let leaders = await self.node.possibleLeaders(of: JobCatalog.group)
         for manager in (job.manager.map { [$0] } ?? []) + leaders {
             guard
@@ -98,7 +98,9 @@ extension JobsClient {
         return nil
     }
 
-    /// Returns the jobs that are starting, as far as their managers answer in time; each manager gets one request.
+    /// Returns the jobs that are starting, from the managers that respond in time.
+    ///
+    /// Each manager gets one request.
     package func startups(of jobs: [JobCatalog.Job]) async -> [UInt64: JobStartup] {
         let running = jobs.filter { $0.state == .running }
         let managers = Set(running.compactMap(\.manager)).intersection(await self.node.members.map(\.id))
@@ -114,14 +116,14 @@ extension JobsClient {
         return running.reduce(into: [:]) { found, job in found[job.id] = job.manager.flatMap { known[$0]?[job.id] } }
     }
 
-    // MARK: Figures
+    // MARK: Metrics
 
     private static func value<Value: Decodable>(_ answer: [UInt8]?, as type: Value.Type) -> Value? {
         guard let answer, case .bytes(let json) = try? NodeReply(answer) else { return nil }
         return try? JSONDecoder().decode(type, from: Data(json))
     }
 
-    /// How a running job was doing in the last hour, as far as the node knows that manages it now.
+    /// Returns the last hour of a running job's metrics, as far as its current manager has them.
     package func history(of job: JobCatalog.Job) async -> [FigureSeries] {
         guard !job.state.isTerminal, let manager = job.manager else { return [] }
         let question = NodeQuestion.history(job: job.id).bytes
@@ -129,7 +131,7 @@ extension JobsClient {
         return Self.value(answer, as: [FigureSeries].self) ?? []
     }
 
-    /// What the nodes that run workers have to do, of those that answer.
+    /// Returns the load of each worker node that responds.
     package func loads() async -> [(node: UInt32, load: NodeLoad)] {
         let question = NodeQuestion.load.bytes
         let answers = await self.node.ask(

@@ -5,9 +5,9 @@ internal import Environment
 package import JobsCore
 internal import Platform
 
-/// The jobs of a cluster, for whoever submits them and asks for them through a node: the HTTP interface, and programs.
+/// A client that submits and queries a cluster's jobs through a node, used by the HTTP API and by programs.
 ///
-/// There is no other way to submit a job: what all its runs have in common is fixed here.
+/// Every job is submitted through it, so the settings that all runs of a job share are fixed here.
 package struct JobsClient: Sendable {
     let node: ClusterNode
 
@@ -24,13 +24,13 @@ package struct JobsClient: Sendable {
 
     /// Submits a program.
     ///
-    /// `isStream`: Whether the program has streams, which may change their parallelism from run to run; `places`: the nodes
-    /// that see what it reads, nil: all do. With `newestJob`, which needs ``supportsHandover``, the predecessor may still
-    /// run, and the submission is refused if a job of the same name is newer.
+    /// `isStream` is whether the program has streams, whose parallelism may change from run to run. `places` lists the
+    /// nodes that can read its input, or is nil if all can. With `newestJob`, which needs ``supportsHandover``, the
+    /// predecessor may still be running, and the submission is refused if a job of the same name is newer.
     ///
-    /// - Returns: The number of the job: of the one that is there already where its key has come before. Nil where as many
-    ///   jobs run or wait as a cluster takes.
-    /// - Throws: Nobody could be asked, or it is unknown whether the job was taken.
+    /// - Returns: The job's number, which is that of the existing job if its idempotency key was used before, or nil if
+    ///   the cluster has reached its limit of running and waiting jobs.
+    /// - Throws: An error if no node could be reached, or if it is unknown whether the job was accepted.
     package func submit(
         _ program: JobSubmission,
         isStream: Bool,
@@ -56,15 +56,15 @@ package struct JobsClient: Sendable {
 
     // MARK: The catalog
 
-    /// All jobs that the cluster remembers.
+    /// Returns all jobs that the cluster has retained.
     package func all() async throws(ClusterError) -> [JobCatalog.Job] {
         guard try await self.node.hasGroup(JobCatalog.group) else { return [] }
         return try await self.jobs([])
     }
 
-    /// A job; nil where the cluster knows none of this number, or no longer.
+    /// Returns a job, or nil if the cluster has no job with this number.
     ///
-    /// Where there is time to wait, returns when the job has ended or time is up.
+    /// If `milliseconds` is positive, it waits until the job has ended or that time has passed.
     package func job(_ id: UInt64, waiting milliseconds: Int64 = 0) async throws(ClusterError) -> JobCatalog.Job? {
         let clock = SystemMonotonicClock()
         let end = clock.now + .milliseconds(milliseconds)
@@ -72,7 +72,7 @@ package struct JobsClient: Sendable {
             guard try await self.node.hasGroup(JobCatalog.group),
                 let job = try await self.jobs(JobCatalog.query(id)).first
             else { return nil }
-            // Changes of other jobs are many: the leader is asked only when this one may have ended, or time is up.
+            // Other jobs change often, so query the leader only when this job may have ended or the time is up.
             repeat {
                 let left = Int64((end - clock.now) / .milliseconds(1))
                 guard left > 0, !job.state.isTerminal, !Task.isCancelled else { return job }
@@ -89,7 +89,7 @@ package struct JobsClient: Sendable {
         return jobs
     }
 
-    /// Whether a job hasn't ended, as far as this node knows by itself.
+    /// Returns whether this node's own copy of the catalog shows a job as not ended.
     private func seemsOpen(_ id: UInt64) async -> Bool {
         let answer = await self.node.knownAnswer(to: JobCatalog.query(id), in: JobCatalog.group)
         return answer.flatMap { JobCatalog.jobs(from: $0)?.first }.map { !$0.state.isTerminal } ?? false

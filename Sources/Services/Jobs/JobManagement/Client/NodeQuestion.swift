@@ -6,53 +6,63 @@ package import JobsCore
 internal import WireFormat
 internal import WorkerService
 
-/// What the nodes of a cluster ask each other about jobs and the state of streams; each may be asked twice.
+/// A request from one node to another about jobs or the state of streams.
 ///
-/// Paths are relative to the directory in which a node keeps the state of streams: `job-12/clicks/…`.
+/// Every request is safe to repeat.
+///
+/// Paths are relative to the directory in which a node keeps the state of streams, such as `job-12/clicks/…`.
 enum NodeQuestion: Hashable {
-    /// The names in a directory.
+    /// Lists the names in a directory.
     case list(String)
     case size(String)
-    /// Bytes of a file, at most ``bytesLimit``.
+    /// Reads at most ``bytesLimit`` bytes of a file.
     case read(String, offset: Int64, count: Int)
-    /// Have checkpoints on disk; asked again until the answer isn't ``NodeReply/working``. Orders are told apart by the run
-    /// (`job`, `epoch`) and their numbers.
+    /// Copies checkpoints to the node's disk, and is repeated while the reply is ``NodeReply/working``.
+    ///
+    /// A copy is identified by its run (`job` and `epoch`) and its number.
     case copy(StreamSupervisor.CopyOrder, job: UInt64, epoch: UInt64)
-    /// Remove the state of all jobs up to `through` but these.
+    /// Removes the state of all jobs up to `through` except the listed ones.
     case keepOnly([UInt64], through: UInt64)
-    /// How a job is doing that is managed there.
+    /// Returns the progress of a job that the node manages.
     case progress(job: UInt64)
-    /// Copy the newest checkpoints of a job into a directory of the node; asked again until the answer isn't
-    /// ``NodeReply/working``. The asker draws `request` at random.
+    /// Copies a job's newest checkpoints into a directory on the node, and is repeated while the reply is
+    /// ``NodeReply/working``.
+    ///
+    /// The sender chooses `request` at random.
     case save(job: UInt64, directory: String, request: UInt64)
-    /// What the job's workers there said last.
+    /// Returns the recent log output of the job's workers on the node.
     case log(job: UInt64)
-    /// For how many worker processes it has room.
+    /// Returns the number of worker processes that the node can run.
     case slots
-    /// What it has of a trace.
+    /// Returns the node's spans of a trace.
     case trace(TraceContext.TraceID)
-    /// Which jobs it drives.
+    /// Returns the jobs that the node manages.
     case runs
-    /// Whether it sees these inputs.
+    /// Returns whether the node can see these inputs.
     case find([FilePatterns])
-    /// The splits of an input as it sees it, from a place in their order on.
+    /// Returns the splits of an input as the node lists them, starting at an index.
     case files(ListOrder, from: Int)
-    /// Whether it can read splits that another node has listed, and what it finds there.
+    /// Checks that the node can read splits that another node has listed, and returns their fingerprints.
     case check([Split], FileListing)
-    /// Whether it sees a directory that another node has made.
+    /// Checks that the node can see a directory that another node has created.
     case hasDirectory(String)
-    /// Some lines that a job has written into a directory there; `holding` is how many bytes a batch job wrote.
+    /// Returns a page of the lines that a job wrote to a directory on the node.
+    ///
+    /// `holding` is the size of a batch job's output.
     case results(String, holding: Int64?, from: JobOutput.Place)
-    /// How a job that is managed there was doing in the last hour.
+    /// Returns the last hour of metrics of a job that the node manages.
     case history(job: UInt64)
-    /// What it has to do, and has room for.
+    /// Returns the node's running workers and capacity.
     case load
-    /// Which of the jobs that it manages are starting, and why.
+    /// Returns the managed jobs that are still starting, with the reasons.
     case startups
-    /// What the cells of these splits show about their types; asked again until the answer isn't ``NodeReply/working``.
+    /// Returns evidence for the types of the cells in these splits, and is repeated while the reply is
+    /// ``NodeReply/working``.
     case inspect(InspectionOrder)
 
-    /// More would be in the way of others on the same connection.
+    /// The maximum size of a read.
+    ///
+    /// Larger replies would delay other traffic on the same connection.
     static let bytesLimit = 1 << 20
 
     private enum Tag: UInt8 {
@@ -185,7 +195,7 @@ enum NodeQuestion: Hashable {
     }
 }
 
-/// The answer to a ``NodeQuestion``.
+/// The response to a ``NodeQuestion``.
 enum NodeReply: Hashable {
     case names([String])
     case size(Int64)
@@ -194,17 +204,21 @@ enum NodeReply: Hashable {
     case working
     case progress(JobProgressReport)
     case jobs([UInt64])
-    /// Some splits of as many as there are; `list` is the same for the same list.
+    /// A page of splits and their total count.
+    ///
+    /// `list` is a digest of the whole list.
     case splits([Split], count: Int, list: UInt64)
-    /// What it sees of inputs, one after the other.
+    /// The node's visibility of each input, in order.
     case locality([InputVisibility])
-    /// It sees the files, and finds this in each: the same in equal ones.
+    /// The node can read the files.
+    ///
+    /// Equal files have equal fingerprints.
     case contents([UInt64])
-    /// Lines, and the place behind them as ``JobOutput/Place`` writes it.
+    /// A page of lines, and the next position in the format of ``JobOutput/Place``.
     case page([String], next: String)
-    /// It doesn't see the files, for this reason.
+    /// The node cannot see the files, for the given reason.
     case unseen(String)
-    /// Nobody manages the job there.
+    /// The node does not manage the job.
     case notManaged
     case missing
     case problem(String)
@@ -303,17 +317,19 @@ enum NodeReply: Hashable {
     }
 }
 
-/// How a job is doing.
+/// A report on the progress of a job.
 package struct JobProgressReport: Hashable, Sendable {
-    /// How far it is; of one with streams where its program runs, or why it doesn't.
+    /// A summary of the progress.
+    ///
+    /// For a job with streams, it states where the program runs or why it is not running.
     package let situation: String
 
-    /// A ``StreamStatus`` of each stream, as text.
+    /// The ``StreamStatus`` of each stream, as text.
     package let streams: [String]
 
     package var batches: [BatchStatus] = []
 
-    /// Nil once the job has started.
+    /// The startup status, or nil once the job has started.
     package var startup: JobStartup?
 }
 

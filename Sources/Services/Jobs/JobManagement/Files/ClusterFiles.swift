@@ -5,24 +5,30 @@ internal import JobExecution
 internal import Platform
 internal import WorkerService
 
-/// The files that a batch job of a cluster reads: those of all nodes that may run its workers, each read where it is.
+/// The input files of a cluster's batch job, collected from all nodes that may run its workers.
+///
+/// Each file is read on a node that has it.
 struct ClusterFiles: SpreadSource {
     private let input: FilePatterns
 
-    /// As this node sees it.
+    /// The source as this node sees it.
     private let source: any Source
     private let connectors: any ConnectorResolver
     private let workers: JobWorkers
     private let survey: FileSurvey
     private let inputSites: InputSites
 
-    /// The directories that earlier jobs of the program write: what other nodes have there may be of an earlier run.
+    /// The directories that earlier jobs of the program write.
+    ///
+    /// Other nodes may have files from an earlier run there.
     private let outputs: [String]
 
-    /// Sites about which nodes are asked again: there are more only where files come and go.
+    /// The maximum number of sites that are verified with their nodes.
+    ///
+    /// There are more only if files are being added and removed.
     private static let settledSites = 64
 
-    /// Looks at files that somebody may be writing to, until all nodes find the same.
+    /// The number of attempts to get the same fingerprints from all nodes, because a file may be changing.
     private static let lookTries = 3
 
     init(
@@ -65,7 +71,8 @@ struct ClusterFiles: SpreadSource {
         try self.enumerateSplits(framing: framing, targetBytes: targetBytes) { _ in }
     }
 
-    /// Lists the splits of all nodes that may run workers, and has each read where its file is.
+    /// Lists the splits of all nodes that may run workers, and arranges for each to be read on a node that has its
+    /// file.
     func enumerateSplits(
         framing: Framing,
         targetBytes: Int64,
@@ -91,14 +98,14 @@ struct ClusterFiles: SpreadSource {
             )
         }
         try self.place(input, listing, contents)
-        // What the program writes itself is written again.
+        // Files that the program writes itself need no record, because a new run writes them again.
         let foreign = input.sites.indices.filter { site in
             self.outputs.isEmpty
                 || input.splits(of: site).contains { split in
                     !self.outputs.contains { FilePatterns.lies(split.resource, in: $0) }
                 }
         }
-        // What all see may lie in a common file system: whoever comes later sees it, too.
+        // Files that all nodes see may be on a shared file system, which nodes that join later also see.
         self.inputSites.add(foreign.map { input.sites[$0] }.filter { !$0.isSuperset(of: nodes) })
         let up = self.workers.candidates
         let blind = nodes.filter { node in up.contains(node) && !input.sites.contains { $0.contains(node) } }
@@ -114,14 +121,15 @@ struct ClusterFiles: SpreadSource {
 
     private static let waitMilliseconds: Int64 = 500
 
-    /// The nodes that may run workers: some, unless nobody wants the job any more.
+    /// Waits until some nodes may run workers and returns them, or returns only this node if the job is no longer
+    /// needed.
     private func waitForNodes(noting note: (String) -> Void) -> [ReplicaID] {
         let own = self.workers.ownNode
         var hasNoted = false
         while true {
             let nodes = self.workers.candidates
             if !nodes.isEmpty { return nodes }
-            // Where nobody is known yet, this node is all there is.
+            // If no nodes are known yet, this node is the only candidate.
             guard let want = self.workers.want, self.survey.isAwaited(own) else { return [own] }
             if !hasNoted { note("waits for \(want)") }
             hasNoted = true
@@ -142,7 +150,7 @@ struct ClusterFiles: SpreadSource {
         )
     }
 
-    /// What this node lists, and who sees the same directory.
+    /// Returns this node's listing, together with the nodes that share its directory.
     private func ownList(
         of listing: FileListing,
         in directory: String,
@@ -160,7 +168,7 @@ struct ClusterFiles: SpreadSource {
         return UnitedFiles.List(nodes: seeing, splits: splits)
     }
 
-    /// What the nodes list, each list once.
+    /// Returns the distinct listings of the nodes.
     private func lists(
         of listing: FileListing,
         among nodes: [ReplicaID],
@@ -175,7 +183,7 @@ struct ClusterFiles: SpreadSource {
         var gone = locality.silent
         for (input, group) in Dictionary(grouping: nodes.filter { !gone.contains($0) }, by: { locality.input(of: $0) })
         {
-            // Who sees none of it has nothing to list.
+            // A node that sees none of the input has nothing to list.
             guard let input else { continue }
             let order = ListOrder(listing: listing.of(input), number: SystemEntropy().next())
             var others = group
@@ -201,12 +209,12 @@ struct ClusterFiles: SpreadSource {
             return try self.lists(of: listing, among: self.waitForNodes(noting: note), noting: note)
         }
         try self.report(gone, noting: note)
-        // What only those had who are gone is missing.
+        // Files that only the departed nodes had are now missing.
         if let reason = locality.without(gone).problem { throw Self.problem(reason) }
         return lists.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// The splits as a node lists them; nil where it doesn't say.
+    /// Returns the splits as a node lists them, or nil if it does not respond.
     private func take(_ order: ListOrder, from node: ReplicaID) throws(ConnectorError) -> [Split]? {
         guard let result = self.survey.list(order, on: node) else { return nil }
         return try Self.value(of: result, from: node)
@@ -222,9 +230,9 @@ struct ClusterFiles: SpreadSource {
         }
     }
 
-    /// Deals with nodes that haven't said what they have.
+    /// Warns about nodes that have not listed their files.
     ///
-    /// - Throws: One of them is up: its files would be missing.
+    /// Throws an error if one of them is up, because its files would be missing.
     private func report(_ nodes: [ReplicaID], noting note: (String) -> Void) throws(ConnectorError) {
         let up = self.workers.candidates
         if let silent = nodes.first(where: { up.contains($0) }) { throw self.isSilent(silent) }
@@ -241,11 +249,12 @@ struct ClusterFiles: SpreadSource {
         ConnectorError(.user, retry: .never, message)
     }
 
-    // MARK: Settling
+    // MARK: Verification
 
-    /// What nodes find in files that should be the same ones; nil where the one went away that has them.
+    /// Compares the nodes' fingerprints of files that should be identical, or returns nil if the reference node is
+    /// gone.
     ///
-    /// - Throws: They are others, or a node doesn't answer.
+    /// Throws an error if the files differ or a node does not respond.
     private func look(
         at splits: [Split],
         _ listing: FileListing,
@@ -265,7 +274,7 @@ struct ClusterFiles: SpreadSource {
                 $0.key < $1.key
             }
             guard let other else { return (locality, contents) }
-            // It may have been written to in between.
+            // The file may have been written to between the reads.
             tries += 1
             if tries <= Self.lookTries { continue }
             let index = zip(contents, other.value).enumerated().first { $1.0 != $1.1 }?.offset ?? 0
@@ -280,7 +289,7 @@ struct ClusterFiles: SpreadSource {
         )
     }
 
-    /// Makes certain that files which are larger elsewhere have only grown.
+    /// Verifies that files which are larger on other nodes have only been appended to.
     private func settleDoubts(of input: UnitedFiles, _ listing: FileListing) throws(ConnectorError) {
         for (sides, doubts) in Dictionary(grouping: input.doubts, by: \.sides) {
             let splits = doubts.prefix(FileViewer.pageCount).map(\.split)
@@ -288,15 +297,16 @@ struct ClusterFiles: SpreadSource {
                 let (locality, _) = try self.look(at: splits, listing, on: sides.smaller, as: reference)
             else { continue }
             guard let other = locality.blind.min(by: { $0.key < $1.key }) else { continue }
-            // Its beginning names the file.
+            // The first part of the reason names the file.
             let what = other.value.split(separator: ":").first ?? "can't read one"
             throw Self.isAmbiguous("node \(other.key) \(what) as others list it")
         }
     }
 
-    /// Makes certain that nodes which have files under one path have the same ones, and asks for those that have come since.
+    /// Verifies that files under the same path are identical on all their nodes, and adds nodes that have gained the
+    /// files since the listing.
     ///
-    /// - Returns: What is in some files of each site; nothing of those that nobody was asked about.
+    /// - Returns: The fingerprints of a sample of each site's files, or nil for a site that was not checked.
     private func settleSites(
         of input: inout UnitedFiles,
         _ listing: FileListing

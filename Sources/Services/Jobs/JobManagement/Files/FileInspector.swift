@@ -8,9 +8,11 @@ internal import Synchronization
 internal import WireFormat
 internal import WorkerService
 
-/// Asks a node to read splits of CSV files ahead, for a job that infers types.
+/// A request for a node to scan splits of CSV files in advance, for a job that infers types.
 struct InspectionOrder: Hashable, Sendable {
-    /// Drawn at random by the sender; a repeated question has the same number.
+    /// A random number chosen by the sender.
+    ///
+    /// A repeated request has the same number.
     let number: UInt64
     let listing: FileListing
     let request: InspectionRequest
@@ -35,19 +37,23 @@ extension InspectionOrder {
     }
 }
 
-/// Reads files of this node ahead for the managers of jobs on other nodes.
+/// A scanner of this node's files for type inference, on behalf of job managers on other nodes.
 ///
-/// Isolation: any thread; its own thread reads.
+/// Isolation: any thread. It reads on its own thread.
 final class FileInspector: Sendable {
     private struct Order {
         var askedAt: Duration
         var reply = NodeReply.working
     }
 
-    /// Further orders are accepted when earlier ones have expired.
+    /// The maximum number of open requests.
+    ///
+    /// Further ones are accepted when earlier ones have expired.
     private static let orderLimit = 256
 
-    /// A manager repeats its question every few seconds, so an order is abandoned after this long without one.
+    /// The time after which a request that is not repeated is abandoned.
+    ///
+    /// A manager repeats its request every few seconds.
     private static let expiry = Duration.seconds(30)
 
     private let connectors: any ConnectorResolver
@@ -65,7 +71,9 @@ final class FileInspector: Sendable {
         self.thread.close()
     }
 
-    /// Replies with the encoded ``TableEvidence``; a repeated question gets ``NodeReply/working`` until that is ready.
+    /// Replies with the encoded ``TableEvidence``.
+    ///
+    /// A repeated request gets ``NodeReply/working`` until that is ready.
     func inspect(_ order: InspectionOrder, _ give: @escaping @Sendable (NodeReply) -> Void) {
         let now = self.clock.now
         let known = self.orders.withLock { orders -> NodeReply? in
@@ -96,7 +104,7 @@ final class FileInspector: Sendable {
     }
 }
 
-/// Collects the evidence for the types of files from the nodes that see them.
+/// A collector of the evidence for the types of files, from the nodes that can see them.
 struct SpreadInspection {
     let input: FilePatterns
     let workers: JobWorkers
@@ -137,7 +145,7 @@ struct SpreadInspection {
         return evidence
     }
 
-    /// Asks one node after the other, and returns nil if those that reply don't know the question.
+    /// Tries each node in turn, and returns nil if the nodes that reply do not support the request.
     private func ask(
         _ nodes: [ReplicaID],
         _ order: InspectionOrder,

@@ -2,7 +2,7 @@ internal import ConnectorKit
 internal import JobExecution
 internal import WireFormat
 
-/// How the files of an input are cut into splits.
+/// The parameters for dividing the files of an input into splits.
 struct FileListing: Hashable, Sendable {
     let input: FilePatterns
     let framing: Framing
@@ -10,17 +10,17 @@ struct FileListing: Hashable, Sendable {
 }
 
 extension FileListing {
-    /// The same for another input.
+    /// Returns the same parameters for another input.
     func of(_ input: FilePatterns) -> FileListing {
         FileListing(input: input, framing: self.framing, targetBytes: self.targetBytes)
     }
 }
 
-/// A list of files that a node makes for somebody.
+/// A request for a node to list files.
 struct ListOrder: Hashable, Sendable {
     let listing: FileListing
 
-    /// Is drawn at random for each list that is wanted: whoever asks again means the same one, and not a newer.
+    /// A random number for each listing, so that a repeated request refers to the same listing and not to a newer one.
     let number: UInt64
 }
 

@@ -2,12 +2,14 @@ package import CoreTypes
 internal import JobExecution
 internal import WireFormat
 
-/// What a node sees of an input.
+/// A node's visibility of an input.
 enum InputVisibility: Hashable, Sendable {
     case seen
-    /// It has nothing of the kind, for this reason.
+    /// The node has no matching files, for the given reason.
     case unseen(String)
-    /// It has something, and can't read it: whoever left that out would have a wrong result.
+    /// The node has matching files but cannot read them.
+    ///
+    /// Omitting them would give a wrong result.
     case unreadable(String)
 
     private enum Tag {
@@ -38,15 +40,17 @@ enum InputVisibility: Hashable, Sendable {
     }
 }
 
-/// What nodes see of certain files.
+/// The nodes that can and cannot see a set of files.
 struct FileLocality: Hashable, Sendable {
-    /// Those that said that they see them, and what they find in each: the same in the same files.
+    /// The nodes that can see the files, with a fingerprint of each.
+    ///
+    /// Equal files have equal fingerprints.
     private(set) var seeing: [ReplicaID: [UInt64]] = [:]
 
-    /// Why others don't.
+    /// The nodes that cannot see the files, with the reasons.
     private(set) var blind: [ReplicaID: String] = [:]
 
-    /// `replies`: Of those that have answered, to ``NodeQuestion/check(_:_:)``.
+    /// Collects the replies of the nodes that responded to ``NodeQuestion/check(_:_:)``.
     init(_ replies: [ReplicaID: NodeReply]) {
         for (node, reply) in replies {
             switch reply {
@@ -62,10 +66,12 @@ struct FileLocality: Hashable, Sendable {
         self.blind.merge(other.blind) { $1 }
     }
 
-    /// Whether somebody has answered for a node.
+    /// Returns whether a node has responded.
     func knows(_ node: ReplicaID) -> Bool { self.seeing[node] != nil || self.blind[node] != nil }
 
-    /// Nodes that have other files under the same paths don't see those that are meant; nil: it isn't known what is in one.
+    /// Marks nodes that have different files under the same paths as unable to see them.
+    ///
+    /// A nil fingerprint is unknown and matches any.
     mutating func refuse(othersThan contents: [UInt64?]) {
         for (node, found) in self.seeing
         where found.count != contents.count || zip(found, contents).contains(where: { $1 != nil && $0 != $1 }) {
@@ -74,24 +80,26 @@ struct FileLocality: Hashable, Sendable {
         }
     }
 
-    /// The nodes that find the same in the files as one of them does.
+    /// Returns the nodes whose files have these fingerprints.
     func agreeing(with contents: [UInt64]) -> Set<ReplicaID> {
         Set(self.seeing.filter { $0.value == contents }.keys)
     }
 }
 
-/// What nodes see of all that a program reads.
+/// The visibility of all of a program's inputs on each node.
 package struct InputLocality: Sendable {
     private let inputs: [FilePatterns]
     private var nodes: [ReplicaID]
 
-    /// For each input what nodes see of it; nothing of those that haven't answered.
+    /// For each input, its visibility on the nodes that have responded.
     private var locality: [[ReplicaID: InputVisibility]]
 
-    /// The nodes that haven't said anything.
+    /// The nodes that have not responded.
     let silent: [ReplicaID]
 
-    /// `replies`: To ``NodeQuestion/find(_:)``; whoever answers something else is too old to know, and counts as one that sees it.
+    /// Collects the replies to ``NodeQuestion/find(_:)``.
+    ///
+    /// A node that sends any other reply is too old and is assumed to see the inputs.
     init(_ inputs: [FilePatterns], nodes: [ReplicaID], replies: [ReplicaID: NodeReply]) {
         self.inputs = inputs
         self.nodes = nodes
@@ -104,7 +112,7 @@ package struct InputLocality: Sendable {
         }
     }
 
-    /// As it is when some nodes are gone.
+    /// Returns the visibility without the given nodes.
     func without(_ gone: [ReplicaID]) -> InputLocality {
         var rest = self
         rest.nodes.removeAll { gone.contains($0) }
@@ -114,9 +122,9 @@ package struct InputLocality: Sendable {
         return rest
     }
 
-    /// The nodes that see each input which any node sees; all where no node does.
+    /// The nodes on which a stream can run, which are those that see every input that any node sees.
     ///
-    /// A stream runs there. Those that haven't answered are taken only where no other is left.
+    /// Nodes that have not responded are used only if no other qualifies. If no node qualifies, all are returned.
     var seeingAll: [ReplicaID] {
         let somewhere = self.locality.filter { $0.values.contains(.seen) }
         let seeing = self.nodes.filter { node in somewhere.allSatisfy { $0[node] == .seen } }
@@ -125,9 +133,7 @@ package struct InputLocality: Sendable {
         return possible.isEmpty ? self.nodes : possible
     }
 
-    /// The nodes that see some input; all where no node does.
-    ///
-    /// They have something to do for a batch job.
+    /// The nodes that have work for a batch job, which are those that see some input, or all nodes if none does.
     package var seeingAny: [ReplicaID] {
         let seeing = self.nodes.filter { node in
             self.inputs.isEmpty || self.locality.contains { ($0[node] ?? .seen) == .seen }
@@ -135,7 +141,7 @@ package struct InputLocality: Sendable {
         return seeing.isEmpty ? self.nodes : seeing
     }
 
-    /// Why the program can't read all that it should; nil where it can.
+    /// The reason why the program cannot read all of its input, if any.
     var problem: String? {
         for locality in self.locality {
             for (node, visibility) in locality.sorted(by: { $0.key < $1.key }) {
@@ -145,7 +151,7 @@ package struct InputLocality: Sendable {
         return self.locality.lazy.compactMap { self.reasonForNothing($0) }.first
     }
 
-    /// Why no node sees an input; nil where one does, or may.
+    /// Returns the reason why no node sees an input, or nil if some node does or might.
     private func reasonForNothing(_ locality: [ReplicaID: InputVisibility]) -> String? {
         guard !self.nodes.isEmpty, locality.count == self.nodes.count else { return nil }
         let reasons = locality.sorted { $0.key < $1.key }.compactMap { _, visibility in
@@ -154,7 +160,9 @@ package struct InputLocality: Sendable {
         return reasons.count == self.nodes.count ? reasons.first : nil
     }
 
-    /// What a node sees of inputs that are one but for their patterns; nil where it sees nothing.
+    /// Returns the patterns that a node sees, merged into one input, or nil if it sees none.
+    ///
+    /// The inputs must differ only in their patterns.
     func input(of node: ReplicaID) -> FilePatterns? {
         let seen = zip(self.inputs, self.locality).filter { $1[node] == .seen }.map(\.0)
         guard var input = seen.first else { return nil }
@@ -162,7 +170,7 @@ package struct InputLocality: Sendable {
         return input
     }
 
-    /// What whoever submits the program should know, a sentence each.
+    /// The warnings for the user who submits the program, one sentence each.
     package var remarks: [String] {
         zip(self.inputs, self.locality).flatMap { input, locality -> [String] in
             if let reason = self.reasonForNothing(locality) {
@@ -190,6 +198,6 @@ package struct InputLocality: Sendable {
 }
 
 extension [ReplicaID] {
-    /// For people.
+    /// The nodes as a comma-separated list for messages.
     var list: String { self.map { "\($0)" }.joined(separator: ", ") }
 }

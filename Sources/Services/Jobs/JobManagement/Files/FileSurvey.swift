@@ -6,52 +6,58 @@ package import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// Asks nodes which files they see.
+/// A client that asks nodes which files they can see.
 package struct FileSurvey: Sendable {
     private let node: ClusterNode
 
-    /// Whether anybody still wants to know what a node says.
+    /// Returns whether a node's reply is still needed.
     let isAwaited: @Sendable (ReplicaID) -> Bool
     private let clock = SystemMonotonicClock()
 
-    /// For what a node can say without listing much.
+    /// The timeout for requests that a node can serve without listing many files.
     private static let lookMilliseconds: Int64 = 2_000
 
-    /// For what must be known: longer than it takes until a node that is frozen counts as down.
+    /// The timeout for essential requests, which is longer than the time until a frozen node is considered down.
     private static let listMilliseconds: Int64 = 60_000
 
-    /// Questions and answers can be lost: after so long whoever hasn't answered is asked again, and then ever more rarely.
+    /// The delay before a request is first resent, because requests and replies can be lost.
+    ///
+    /// Later delays increase.
     private static let firstPause = Duration.milliseconds(500)
     private static let pauseFactor = 3
     private static let longestPause = Duration.seconds(5)
 
-    /// From one look at who is still there to the next.
+    /// The interval between checks of which nodes are still up.
     private static let tickMilliseconds: Int64 = 100
 
-    /// Files that a node is asked for of an input: of more, some from all over it.
+    /// The maximum number of an input's files that a node checks.
+    ///
+    /// Larger inputs are sampled evenly.
     private static let sampleCount = 256
 
-    /// Lists that may change while they are taken.
+    /// The number of attempts to fetch a list, which may change while it is being fetched.
     private static let listTries = 3
 
-    /// `isAwaited` says of a node whether its answer is still worth waiting for: one that is gone gives none.
+    /// Creates a survey.
+    ///
+    /// `isAwaited` returns whether a node's reply is still worth waiting for, which is false once the node is gone.
     package init(_ node: ClusterNode, isAwaited: @escaping @Sendable (ReplicaID) -> Bool = { _ in true }) {
         self.node = node
         self.isAwaited = isAwaited
     }
 
-    // MARK: For threads that may wait
+    // MARK: Blocking calls
 
-    /// What has been answered so far.
+    /// The replies received so far.
     private final class Answers: Sendable {
         let replies = Mutex<[ReplicaID: NodeReply]>([:])
 
-        /// When nodes last said that they are at it.
+        /// The time at which each node last reported that it is still working.
         let workingAt = Mutex<[ReplicaID: Duration]>([:])
         let wakeup = Wakeup()
     }
 
-    /// Asks until all have answered that are there, or have said nothing for so long.
+    /// Repeats a request until every node has replied, is gone, or has been silent for `milliseconds`.
     private func ask(
         _ question: NodeQuestion,
         of nodes: [ReplicaID],
@@ -69,7 +75,8 @@ package struct FileSurvey: Sendable {
             }
             guard !left.isEmpty else { return replies }
             if now >= askAt {
-                // An answer to an earlier question is as good: whoever is slow isn't asked more often than he can answer.
+                // A reply to an earlier copy of the request is just as good. The backoff avoids overloading a slow
+                // node.
                 self.post(bytes, to: left, milliseconds: milliseconds, answers)
                 askAt = now + pause
                 pause = min(pause * Self.pauseFactor, Self.longestPause)
@@ -92,18 +99,18 @@ package struct FileSurvey: Sendable {
         }
     }
 
-    /// What nodes see of what a program reads.
+    /// Returns the visibility of a program's inputs on the nodes.
     ///
-    /// Where it `isVital`, they get more time to say it.
+    /// If `isVital` is true, the timeout is longer.
     func locality(of inputs: [FilePatterns], among nodes: [ReplicaID], isVital: Bool = false) -> InputLocality {
         let limit = isVital ? Self.listMilliseconds : Self.lookMilliseconds
         let replies = inputs.isEmpty ? [:] : self.ask(.find(inputs), of: nodes, milliseconds: limit)
         return InputLocality(inputs, nodes: nodes, replies: replies)
     }
 
-    /// Which nodes can read what others have listed, and what they find there.
+    /// Returns which nodes can read the listed splits, with their fingerprints.
     ///
-    /// Where it `isVital`, they get more time to say it.
+    /// If `isVital` is true, the timeout is longer.
     func locality(
         of splits: [Split],
         _ listing: FileListing,
@@ -114,7 +121,7 @@ package struct FileSurvey: Sendable {
         return FileLocality(self.ask(.check(splits, listing), of: nodes, milliseconds: limit))
     }
 
-    /// What the list of each of these nodes amounts to; nothing of those that don't answer.
+    /// Returns the digest of each node's listing, omitting nodes that do not respond.
     func digests(of order: ListOrder, among nodes: [ReplicaID]) -> [ReplicaID: Result<UInt64, FileBlindness>] {
         self.ask(.files(order, from: .max), of: nodes, milliseconds: Self.listMilliseconds).mapValues { reply in
             switch reply {
@@ -125,9 +132,7 @@ package struct FileSurvey: Sendable {
         }
     }
 
-    /// The splits of an input as a node lists them.
-    ///
-    /// - Returns: Nil where the node doesn't answer.
+    /// Returns the splits of an input as a node lists them, or nil if the node does not respond.
     func list(_ order: ListOrder, on node: ReplicaID) -> Result<[Split], FileBlindness>? {
         for _ in 0..<Self.listTries {
             if let result = self.take(order, from: node) { return result }
@@ -136,7 +141,7 @@ package struct FileSurvey: Sendable {
         return nil
     }
 
-    /// Has a node read splits ahead, and returns nil if it doesn't reply.
+    /// Has a node scan splits for type inference, and returns nil if it does not reply.
     func inspect(
         _ order: InspectionOrder,
         on node: ReplicaID,
@@ -146,7 +151,8 @@ package struct FileSurvey: Sendable {
         return survey.ask(.inspect(order), of: [node], milliseconds: Self.listMilliseconds)[node]
     }
 
-    /// The nodes that see a directory as this one does: they see something there that nobody else can have made.
+    /// Returns the nodes that share a directory with this one, by checking whether they see a uniquely named marker in
+    /// it.
     func sharing(_ directory: String, among nodes: [ReplicaID]) -> Set<ReplicaID> {
         let path = "\(directory)/.weir-mark-\(String(SystemEntropy().next(), radix: 16))"
         let disk = LocalDisk()
@@ -156,7 +162,8 @@ package struct FileSurvey: Sendable {
         return Set(replies.filter { if case .done = $0.value { true } else { false } }.keys)
     }
 
-    /// - Returns: Nil where another list took its place while it was taken, or nothing came.
+    /// Fetches all pages of a node's list, or returns nil if the list was replaced in the meantime or the node did not
+    /// respond.
     private func take(_ order: ListOrder, from node: ReplicaID) -> Result<[Split], FileBlindness>? {
         var splits: [Split] = []
         var digest: UInt64?
@@ -173,7 +180,9 @@ package struct FileSurvey: Sendable {
         }
     }
 
-    /// The last splits of some files: whoever has them has the files to their ends.
+    /// Returns the last split of each of a sample of files.
+    ///
+    /// A node that has that split has the whole file.
     static func sample(of splits: [Split]) -> [Split] {
         let last = splits.indices.filter { index in
             index + 1 == splits.count || splits[index + 1].resource != splits[index].resource
@@ -182,9 +191,9 @@ package struct FileSurvey: Sendable {
         return (0..<count).map { splits[last[count == 1 ? 0 : $0 * (last.count - 1) / (count - 1)]] }
     }
 
-    // MARK: For requests
+    // MARK: Asynchronous calls
 
-    /// What nodes see of what a program reads.
+    /// Returns the visibility of a program's inputs on the nodes.
     package func locality(of program: ProgramReview, among nodes: [ReplicaID]) async -> InputLocality {
         let inputs = program.inputs
         guard !inputs.isEmpty else { return InputLocality([], nodes: nodes, replies: [:]) }
@@ -193,18 +202,19 @@ package struct FileSurvey: Sendable {
         return InputLocality(inputs, nodes: nodes, replies: answers.compactMapValues { try? NodeReply($0) })
     }
 
-    /// What came of asking for the output of a job.
+    /// The result of requesting a job's output.
     package enum Results: Sendable {
         case page(JobOutput.Page)
-        /// A node that should have it says why it doesn't.
+        /// A node that should have the output reports why it does not.
         case missing(String)
-        /// Nobody says anything.
+        /// No node responded.
         case silence
     }
 
-    /// Some lines of what a job has written, from a node that may see them alone: where its program ran, or its manager.
+    /// Returns a page of a job's output from the node that ran its program or from its manager, which may be the only
+    /// one to see it.
     ///
-    /// `byteCount` is how much a batch job wrote; nil for a stream.
+    /// `byteCount` is the size of a batch job's output, or nil for a stream.
     package func results(
         of job: JobCatalog.Job,
         in directory: String,
@@ -226,7 +236,7 @@ package struct FileSurvey: Sendable {
     }
 }
 
-/// Why a node doesn't see an input.
+/// The reason why a node cannot see an input.
 struct FileBlindness: Error, Hashable {
     let reason: String
 }

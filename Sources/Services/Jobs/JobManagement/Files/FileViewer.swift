@@ -6,50 +6,57 @@ internal import Storage
 internal import Synchronization
 internal import WorkerService
 
-/// Tells other nodes which files this one sees.
+/// A responder that reports to other nodes which files this node can see.
 ///
-/// Isolation: any thread; threads of its own look.
+/// Isolation: any thread. It accesses files on its own threads.
 final class FileViewer: Sendable {
-    /// What somebody takes page by page, or may.
+    /// A cached listing, which another node may fetch page by page.
     private struct List {
         let order: ListOrder
 
-        /// The same for the same splits.
+        /// A digest of the splits.
         let digest: UInt64
         let splits: [Split]
         var usedAt: Duration
     }
 
     private struct State {
-        /// The last used is the last.
+        /// The cached listings, with the most recently used last.
         var lists: [List] = []
 
-        /// Those that are made now, or will be.
+        /// The listings that are in progress or queued.
         var making: Set<ListOrder> = []
 
-        /// Why others couldn't be made, and when that was: whoever asked may have stopped waiting, and asks again.
+        /// The reason and time of each failed listing, kept because the requester may have timed out and will ask
+        /// again.
         var failures: [ListOrder: (reason: String, at: Duration)] = [:]
     }
 
     private let connectors: any ConnectorResolver
     let inspector: FileInspector
 
-    /// For lists, which may take minutes to make.
+    /// The thread for listings, which may take minutes.
     private let lister: WorkThread
 
-    /// For what is answered soon.
+    /// The thread for quick requests.
     private let looker: WorkThread
 
     private let state = Mutex(State())
     private let clock = SystemMonotonicClock()
 
-    /// Splits of lists that are kept beside the newest.
+    /// The maximum number of splits in cached listings.
+    ///
+    /// The newest listing is always kept.
     private static let keptSplitsLimit = 4_000_000
 
-    /// Whoever takes a list asks for the next page, or once more, long before.
+    /// The time for which an unused listing is kept.
+    ///
+    /// A requester asks for the next page, or retries, much sooner.
     private static let keptFor = Duration.seconds(15)
 
-    /// Splits in one answer: some hundred bytes each.
+    /// The number of splits in one reply.
+    ///
+    /// Each takes a few hundred bytes.
     static let pageCount = 5_000
 
     init(_ connectors: any ConnectorResolver) throws(EnvironmentError) {
@@ -65,7 +72,7 @@ final class FileViewer: Sendable {
         self.looker.close()
     }
 
-    /// Whether this node sees some inputs; returns at once.
+    /// Checks in the background whether this node can see the inputs.
     func find(_ inputs: [FilePatterns], _ give: @escaping @Sendable (NodeReply) -> Void) {
         self.looker.post {
             let locality = inputs.map { input in
@@ -80,12 +87,12 @@ final class FileViewer: Sendable {
         }
     }
 
-    /// Whether this node sees a directory.
+    /// Checks in the background whether this node can see a directory.
     func find(directory: String, _ give: @escaping @Sendable (NodeReply) -> Void) {
         self.looker.post { give((try? LocalDisk().list(directory)) == nil ? .unseen("there is none") : .done) }
     }
 
-    /// Whether this node can read these splits, which another has listed, and what it finds there.
+    /// Checks whether this node can read splits that another node has listed, and replies with their fingerprints.
     func check(_ splits: [Split], of listing: FileListing, _ give: @escaping @Sendable (NodeReply) -> Void) {
         self.looker.post {
             do throws(ConnectorError) {
@@ -102,10 +109,11 @@ final class FileViewer: Sendable {
         }
     }
 
-    /// Of a file's first bytes, and of those before the end of a split.
+    /// The number of bytes hashed at the start of a file and before the end of a split.
     private static let comparedBytes = 4_096
 
-    /// The same for splits of equal files, also where one of them has grown since; other files have another, as good as always.
+    /// Returns a split's fingerprint, which is equal for equal files, even if one has grown since, and almost always
+    /// differs otherwise.
     private static func contents(of split: Split) -> UInt64 {
         let end = split.end ?? split.start + split.weightBytes
         guard let file = try? LocalDisk().openFile(split.resource) else { return 0 }
@@ -118,7 +126,9 @@ final class FileViewer: Sendable {
         return UInt64(hash.finish().prefix(16), radix: 16) ?? 0  // 16 hexadecimal digits
     }
 
-    /// Some lines that a job has written here; `byteCount` is how much a batch job wrote.
+    /// Replies with a page of the lines that a job wrote on this node.
+    ///
+    /// `byteCount` is the size of a batch job's output.
     func read(
         _ directory: String,
         holding byteCount: Int64?,
@@ -139,9 +149,9 @@ final class FileViewer: Sendable {
         }
     }
 
-    /// Some splits of an input, from a place in their order on.
+    /// Replies with a page of an input's splits, starting at an index.
     ///
-    /// Whoever asks again while the list is made is told that it is.
+    /// A repeated request gets ``NodeReply/working`` while the listing is in progress.
     func list(_ order: ListOrder, from start: Int, _ give: @escaping @Sendable (NodeReply) -> Void) {
         let (failure, isKnown, isNew) = self.state.withLock { state in
             let failure = state.failures[order]?.reason
@@ -167,7 +177,7 @@ final class FileViewer: Sendable {
         }
     }
 
-    /// Nil where nobody has wanted the list for long.
+    /// Returns a page of a cached listing, or nil if the listing has expired.
     private func page(of order: ListOrder, from start: Int) -> NodeReply? {
         self.state.withLock { state in
             guard let index = state.lists.firstIndex(where: { $0.order == order }) else { return nil }
@@ -191,7 +201,7 @@ final class FileViewer: Sendable {
         while lists.count > 1, lists.reduce(0, { $0 + $1.splits.count }) > Self.keptSplitsLimit { lists.removeFirst() }
     }
 
-    /// Lets go of lists that nobody takes any more.
+    /// Drops the listings that are no longer being fetched.
     func dropOldLists() {
         let now = self.clock.now
         self.state.withLock { state in

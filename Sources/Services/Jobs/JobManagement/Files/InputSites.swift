@@ -1,28 +1,34 @@
 internal import CoreTypes
 internal import Synchronization
 
-/// On which nodes the files are that a program reads.
+/// The sets of nodes that hold a program's input files.
 ///
-/// Nobody but the log knows it when the manager of a run is lost together with a node that had some: the next run would find
-/// fewer files, and be none the wiser.
+/// They are recorded in the log in case a run's manager is lost together with a node that had some of the files. The
+/// next run would otherwise silently find fewer files.
 final class InputSites: Sendable {
     private struct State {
         var found: Set<Set<ReplicaID>> = []
         var missing: [ReplicaID]?
     }
 
-    /// Of the last run: of each site one node must be up before this one lists anything.
+    /// The sites of the previous run.
+    ///
+    /// One node of each must be up before this run lists its input.
     private let known: [[ReplicaID]]
     private let state = Mutex(State())
 
-    /// More are only where files come and go.
+    /// The maximum number of sites.
+    ///
+    /// There are more only if files are being added and removed.
     private static let sitesLimit = 64
 
     init(known: [[ReplicaID]]) {
         self.known = known
     }
 
-    /// For the log: also those of the last run, as later jobs of the program may read there.
+    /// The sites to record in the log.
+    ///
+    /// They include those of the previous run, which later jobs of the program may read from.
     var all: [[ReplicaID]] {
         let found = self.state.withLock { $0.found }.union(self.known.map { Set($0) }).map { $0.sorted() }
         return found.sorted { $0.lexicographicallyPrecedes($1) }
@@ -34,7 +40,9 @@ final class InputSites: Sendable {
         }
     }
 
-    /// Whether somebody is up for each site of the last run; a node that was replaced counts, whoever put its files there.
+    /// Returns whether each site of the previous run has a node that is up.
+    ///
+    /// A replacement node qualifies, regardless of where its files came from.
     func isComplete(among nodes: [ReplicaID]) -> Bool {
         let up = Set(nodes.map(\.node))
         let missing = self.known.first { site in !site.contains { up.contains($0.node) } }
@@ -42,7 +50,7 @@ final class InputSites: Sendable {
         return missing == nil
     }
 
-    /// What the run waits for, for people; nil where it doesn't.
+    /// A human-readable description of the nodes that the run is waiting for, if any.
     var want: String? {
         self.state.withLock { $0.missing }.map { nodes in
             "waits for \(nodes.count == 1 ? "node" : "one of nodes") \(nodes.list): some of its input is only there"

@@ -3,24 +3,24 @@ internal import CoreTypes
 internal import Environment
 internal import JobsCore
 
-/// The state of streams on another node's disk, for reading.
+/// Read-only access to the state of streams on another node's disk.
 struct PeerDisk: ReadOnlyDisk {
     let node: ClusterNode
     let peer: ReplicaID
 
-    /// Whether anybody still wants an answer.
+    /// Returns whether a reply is still needed.
     var isWanted: @Sendable () -> Bool = { true }
 
-    /// Milliseconds that an answer may take, and how often a question is asked.
+    /// The timeout of a request in milliseconds.
     private static let timeout: Int64 = 5_000
     private static let tries = 3
 
-    /// Asks until there is an answer.
+    /// Sends a request, with retries, and returns its reply.
     func ask(_ question: NodeQuestion, _ attempt: String) throws(EnvironmentError) -> NodeReply {
         try self.ask([question], attempt)[0]
     }
 
-    /// Asks several questions at once, until each has its answer.
+    /// Sends several requests concurrently, with retries, and returns their replies.
     func ask(_ questions: [NodeQuestion], _ attempt: String) throws(EnvironmentError) -> [NodeReply] {
         var replies: [Int: NodeReply] = [:]
         var problem = ""
@@ -87,7 +87,7 @@ private final class PeerFile: ReadOnlyFile {
         self.size = size
     }
 
-    /// Questions that are on their way at once, each for a part of what is read.
+    /// The maximum number of concurrent requests, each for a part of a read.
     private static let questionsLimit = 4
 
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(EnvironmentError) -> Int {

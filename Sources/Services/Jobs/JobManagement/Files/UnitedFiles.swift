@@ -1,20 +1,20 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// The files of an input, each of which may lie on some of the nodes.
+/// The union of an input's files across nodes, each of which may have only some of them.
 ///
-/// A path means the same on each node that has it: where two have listed files of other sizes there is a doubt, which only they can
-/// settle, as a file may grow.
+/// A path denotes the same file on every node that has it. If two nodes list different sizes for a path, they must be
+/// asked to resolve the difference, because the file may have grown.
 struct UnitedFiles: Sendable {
-    /// What some nodes have listed alike.
+    /// A listing that several nodes have in common.
     struct List: Sendable {
         var nodes: Set<ReplicaID>
         let splits: [Split]
     }
 
-    /// A file that some nodes have listed with fewer bytes than others.
+    /// A file that some nodes have listed with a smaller size than others.
     struct Doubt: Hashable, Sendable {
-        /// The last split of the larger one.
+        /// The last split of the larger file.
         let split: Split
         let sides: Sides
     }
@@ -24,24 +24,28 @@ struct UnitedFiles: Sendable {
         let larger: Set<ReplicaID>
     }
 
-    /// One file: its splits, and who has it.
+    /// One file, with its splits and the nodes that have it.
     private struct File {
         var splits: ArraySlice<Split>
         var nodes: Set<ReplicaID>
 
-        /// As it was listed.
+        /// The size of the file when it was listed.
         var size: Int64 { self.splits.last.map { $0.end ?? $0.start + $0.weightBytes } ?? 0 }
     }
 
-    /// Those of all files in the order of their paths, numbered from 0.
+    /// The splits of all files in path order, numbered from 0.
     private(set) var splits: [Split] = []
     private(set) var doubts: [Doubt] = []
 
-    /// The nodes that have a file, without repetition, and which of them are those of each split.
+    /// The distinct sets of nodes that have a file.
+    ///
+    /// `siteIndices` maps each split to its set.
     private(set) var sites: [Set<ReplicaID>] = []
     private var siteIndices: [Int] = []
 
-    /// `lists`: In any order; there may be none.
+    /// Merges listings, which may be in any order.
+    ///
+    /// There may be none.
     init(_ lists: [List]) {
         guard lists.count != 1 else {
             self.splits = lists[0].splits
@@ -75,18 +79,19 @@ struct UnitedFiles: Sendable {
         }
     }
 
-    /// The nodes that have the file of a split.
+    /// Returns the index of the site that has a split's file.
     func site(of split: Int) -> Int { self.siteIndices[split] }
 
-    /// The splits of the files that a site has.
+    /// Returns the splits of a site's files.
     func splits(of site: Int) -> [Split] { zip(self.splits, self.siteIndices).filter { $1 == site }.map(\.0) }
 
-    /// Other nodes have the files of a site too.
+    /// Adds nodes that also have the files of a site.
     mutating func add(_ nodes: Set<ReplicaID>, to site: Int) { self.sites[site].formUnion(nodes) }
 
     private static let partPrefix = "part-"
 
-    /// A directory with results of jobs of which nodes have different parts: those of different runs.
+    /// A job output directory of which different nodes have different parts, which means that they come from different
+    /// runs.
     var dividedOutput: (directory: String, nodes: [ReplicaID])? {
         guard self.sites.count > 1 else { return nil }
         var known: [Substring: Set<ReplicaID>] = [:]
@@ -114,7 +119,7 @@ struct UnitedFiles: Sendable {
         return files
     }
 
-    /// Files are known by the bytes of their paths: what looks the same may be different names.
+    /// Adds a file, keyed by the bytes of its path because names that look the same may differ.
     private mutating func add(_ file: File, to files: inout [[UInt8]: File]) {
         guard let path = file.splits.last.map({ Array($0.resource.utf8) }) else { return }
         guard var known = files[path] else {
@@ -134,25 +139,27 @@ struct UnitedFiles: Sendable {
     }
 }
 
-/// On which nodes the workers of a job are, so that together its readers see all files.
+/// An assignment of a job's workers to nodes such that its readers together can see all files.
 struct SitePlan: Hashable, Sendable {
-    /// By the places of the workers.
+    /// The node of each worker, by worker index.
     private(set) var nodes: [ReplicaID] = []
 
-    /// The nodes that have what those have, by place: one of them may take its place.
+    /// For each worker, the nodes that have all the files of its node and can therefore replace it.
     private(set) var allowed: [Set<ReplicaID>] = []
 
-    /// The places of the workers that can read the files of a site; nil: all.
+    /// For each site, the indices of the workers that can read its files, or nil if all can.
     private(set) var places: [Set<Int>?] = []
 
-    /// How many readers it takes.
+    /// The number of readers needed to cover all sites.
     private(set) var neededCount = 1
 
+    /// Assigns workers to nodes.
+    ///
     /// - Parameters:
-    ///   - sites: The nodes that have a file, for all files.
-    ///   - workerCount: At least 1.
-    ///   - readerCount: The workers that read: those at the first places.
-    ///   - before: Where the workers of the job's last run were: they go there again where that will do.
+    ///   - sites: For each file, the nodes that have it.
+    ///   - workerCount: The number of workers, at least 1.
+    ///   - readerCount: The number of workers that read, which are those with the lowest indices.
+    ///   - before: The nodes of the workers in the job's previous run, which are reused if they still cover all files.
     init(_ sites: [Set<ReplicaID>], workerCount: Int, readerCount: Int, before: [ReplicaID] = []) {
         let seeing = sites.reduce(into: Set<ReplicaID>()) { $0.formUnion($1) }
         guard !seeing.isEmpty else { return }
@@ -177,7 +184,8 @@ struct SitePlan: Hashable, Sendable {
         }
     }
 
-    /// Few nodes that have all: whoever has most of what is missing is next, of equals the first.
+    /// Returns a small set of nodes that covers all sites, greedily choosing the first node that covers the most
+    /// remaining ones.
     private static func cover(_ sites: [Set<ReplicaID>], with nodes: [ReplicaID]) -> [ReplicaID] {
         var open = sites
         var chosen: [ReplicaID] = []

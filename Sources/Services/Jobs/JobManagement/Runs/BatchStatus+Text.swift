@@ -1,16 +1,18 @@
 internal import JobsCore
 internal import FoundationEssentials
 
-/// As nodes tell it each other, beside the texts of streams: older versions pass over what isn't one.
+/// The text encoding in which nodes exchange a batch status along with stream statuses.
+///
+/// Older versions skip it.
 extension BatchStatus {
     private static let head = "weir-batch-status 1\n"
 
     var text: String {
-        // Texts and numbers always encode.
+        // Encoding strings and numbers cannot fail.
         Self.head + String(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self)
     }
 
-    /// - Returns: Nil where the text is something else.
+    /// Parses a batch status, or returns nil if the text is something else.
     init?(parsing text: String) {
         guard text.hasPrefix(Self.head),
             let status = try? JSONDecoder().decode(Self.self, from: Data(text.utf8.dropFirst(Self.head.utf8.count)))

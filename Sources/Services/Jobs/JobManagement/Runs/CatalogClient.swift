@@ -3,12 +3,14 @@ internal import CoreTypes
 internal import JobsCore
 internal import Platform
 
-/// Changes what the ``JobCatalog`` says of one job, for threads that may wait.
+/// A blocking client that updates one job's entry in the ``JobCatalog``.
 package struct CatalogClient {
     let node: ClusterNode
     let job: UInt64
 
-    /// Each takes as long as a call may wait for a leader.
+    /// The number of attempts.
+    ///
+    /// Each may take as long as a call waits for a leader.
     private static let tries = 3
 
     package init(node: ClusterNode, job: UInt64) {
@@ -16,16 +18,16 @@ package struct CatalogClient {
         self.job = job
     }
 
-    /// Whether the job has ended; nil if the catalog cannot be read or does not have the job.
+    /// Whether the job has ended, or nil if the catalog cannot be read or does not have the job.
     package var hasEnded: Bool? { self.read()?.state.isTerminal }
 
     /// Requests cancellation once, without a retry.
     package func cancel() { _ = self.command(.cancel(self.job)) { false } }
 
-    /// Has a command applied; `isWanted` is asked before it is tried again.
+    /// Applies a command, calling `isWanted` before each retry.
     ///
-    /// - Returns: The number that it answers; nil where it was refused, or nobody could be asked: then another node leads, or soon
-    ///   will.
+    /// - Returns: The command's result, or nil if it was refused or no leader could be reached, in which case another
+    ///   node is or will soon be the leader.
     func command(_ command: JobCommand, whileWanted isWanted: () -> Bool) -> UInt64? {
         for _ in 0..<Self.tries {
             do {
@@ -39,20 +41,20 @@ package struct CatalogClient {
         return nil
     }
 
-    /// Begins a run of the job that `manager` drives; one that nobody wants any more is ended instead.
+    /// Starts a run of the job under `manager`, or ends the job if its cancellation was requested.
     ///
-    /// - Returns: The epoch of the run; nil where there is none.
+    /// - Returns: The epoch of the run, or nil if no run was started.
     func begin(_ job: JobCatalog.Job, by manager: ReplicaID, whileWanted isWanted: () -> Bool) -> UInt64? {
         guard !job.isCancelRequested else {
-            // Whoever ran it is gone: what is left of that run can't commit anything once this is in the log.
+            // The previous manager is gone, and once this is in the log, the remains of its run cannot commit anything.
             _ = self.command(.end(job.id, epoch: job.epoch, .cancelled, detail: ""), whileWanted: isWanted)
             return nil
         }
-        // A node that was started again, or cut off, may know less than others do.
+        // A node that was restarted or cut off may have an outdated catalog.
         guard let known = self.read(), known.epoch == job.epoch,
             let epoch = self.command(.begin(job.id), whileWanted: isWanted)
         else { return nil }
-        // Where nobody hears it, the next leader begins the job anew.
+        // If this command is lost, the next leader restarts the job.
         _ = self.command(.manage(job.id, epoch: epoch, manager), whileWanted: isWanted)
         if job.runCount > 0 {
             self.note(.move, because: Self.reason(ofTakingOver: known.manager, by: manager), on: manager, epoch)
@@ -65,7 +67,7 @@ package struct CatalogClient {
 
     /// Ends the job, or suspends it if it is being replaced.
     ///
-    /// If no leader answers, the job gets another run, which ends at once.
+    /// If no leader responds, the job gets another run, which ends immediately.
     func end(_ ending: RunEnding, epoch: UInt64, whileWanted isWanted: () -> Bool) {
         _ = self.command(.end(self.job, epoch: epoch, ending.state, detail: ending.detail), whileWanted: isWanted)
     }
@@ -76,14 +78,14 @@ package struct CatalogClient {
         return "node \(last.node), which managed it, was \(last.node == manager.node ? "started again" : "lost")"
     }
 
-    /// Has the log remember why the job begins again, and returns at once: it is for people.
+    /// Records in the log why the job restarts, without waiting, because the reason is only informational.
     func note(_ cause: JobRestart.Cause, because reason: String, on node: ReplicaID, _ epoch: UInt64) {
         let restart = JobRestart(cause, because: reason, on: node, at: SystemWallClock().millisecondsSince1970)
         let command = JobCommand.restart(self.job, epoch: epoch, restart)
         self.node.post { node in node.call(.command(command.encoded), group: JobCatalog.group) { _ in } }
     }
 
-    /// The job as the newest entries of the log have it; nil where nobody could be asked.
+    /// Returns the job's current catalog entry, or nil if no leader could be reached.
     func read() -> JobCatalog.Job? {
         for _ in 0..<Self.tries {
             guard
@@ -99,7 +101,7 @@ package struct CatalogClient {
 }
 
 extension JobCatalog.Job.State {
-    /// How a job ended.
+    /// Converts the final state of a job.
     init(_ state: JobState) {
         switch state {
         case .finished: self = .finished

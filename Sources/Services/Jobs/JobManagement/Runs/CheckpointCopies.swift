@@ -14,7 +14,7 @@ final class CheckpointCopies: Sendable {
         var answeredAt: Duration
     }
 
-    /// Receives the number of an order, and its problem if it has failed.
+    /// A callback that receives the number of a copy request and, if it failed, the reason.
     typealias Completion = @Sendable (_ order: UInt64, _ problem: String?) -> Void
 
     private let node: ClusterNode
@@ -22,10 +22,12 @@ final class CheckpointCopies: Sendable {
     private let clock = SystemMonotonicClock()
     private let copies = Mutex<[UInt64: OpenCopy]>([:])
 
-    /// A copy fails if its node does not answer for this long.
+    /// The time after which a copy fails if its node has not responded.
     private static let silenceLimit = Duration.seconds(10)
 
-    /// The timeout of one request; a copy that takes longer is polled.
+    /// The timeout of one request.
+    ///
+    /// A copy that takes longer is polled.
     private static let questionMilliseconds: Int64 = 1_000
 
     init(node: ClusterNode, job: UInt64) {
@@ -37,7 +39,7 @@ final class CheckpointCopies: Sendable {
         self.copies.withLock { $0[order.number] = OpenCopy(order: order, answeredAt: self.clock.now) }
     }
 
-    /// Asks every node that has an open order for its progress.
+    /// Polls every node that has an open copy request for its progress.
     func poll(epoch: UInt64, _ complete: @escaping Completion) {
         let now = self.clock.now
         let (questions, lost) = self.copies.withLock { copies in

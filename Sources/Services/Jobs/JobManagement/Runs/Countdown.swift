@@ -1,7 +1,7 @@
 internal import Platform
 internal import Synchronization
 
-/// Waits for a number of answers.
+/// A latch that waits for a number of responses.
 final class Countdown: Sendable {
     private let count: Mutex<Int>
     private let wakeup = Wakeup()

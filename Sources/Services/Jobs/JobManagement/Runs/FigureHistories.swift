@@ -1,7 +1,7 @@
 internal import JobsCore
 internal import Synchronization
 
-/// What plots show of the jobs that this node manages.
+/// The metric histories that the dashboard plots for the jobs that this node manages.
 ///
 /// Isolation: any thread.
 final class FigureHistories: Sendable {
@@ -13,10 +13,10 @@ final class FigureHistories: Sendable {
     private let state = Mutex(State())
     private static let interval = Duration.seconds(2)
 
-    /// A program may define any number.
+    /// The maximum number of series for one job, because a program may define any number.
     private static let seriesLimit = 64
 
-    /// Notes how jobs are doing, if that is due; forgets all others.
+    /// Samples the metrics of these runs if a sample is due, and discards the histories of all other jobs.
     func note(_ runs: [UInt64: any ManagedRun], at now: Duration) {
         let isDue = self.state.withLock { state in
             guard state.notedAt.map({ now - $0 >= Self.interval }) ?? true else { return false }

@@ -6,27 +6,27 @@ internal import Platform
 internal import Synchronization
 package import Telemetry
 
-/// Runs programs of a cluster, and worker processes for the programs that other nodes run.
+/// A service that runs a cluster's programs, and worker processes for the programs that other nodes run.
 ///
-/// Every node has one. Which runs it begins and ends ``JobScheduler`` decides. What a lost node ran is begun anew elsewhere: a run
-/// is an epoch, and only the newest may commit. ``JobQuestions`` answers other nodes.
+/// Every node has one. ``JobScheduler`` decides which runs it starts and ends. The jobs of a lost node restart
+/// elsewhere. Each run has an epoch, and only the newest may commit. ``JobQuestions`` responds to other nodes.
 ///
-/// Isolation: any thread; ``stop()`` before the node is shut down.
+/// Isolation: any thread. Call ``stop()`` before the node is shut down.
 package final class JobManager: NodeService {
     private struct State {
         var scheduler = JobScheduler()
         var runs: [UInt64: any ManagedRun] = [:]
         var threads: [UInt64: WorkThread] = [:]
 
-        /// Jobs whose runs are over.
+        /// The jobs whose runs have ended.
         var ended: [UInt64] = []
         var isStopped = false
         var slotsAskedAt: Duration?
 
-        /// When orders were sent again that nobody has confirmed.
+        /// The time at which unacknowledged commands were last resent.
         var repeatedAt: Duration?
 
-        /// What nodes were told to keep last.
+        /// The state that the nodes were last instructed to keep.
         var kept: KeptState?
     }
 
@@ -49,7 +49,9 @@ package final class JobManager: NodeService {
     private let clock = SystemMonotonicClock()
     private let thread = Mutex<PinnedThreads?>(nil)
 
-    /// Starts the thread that begins and cancels runs; the node must have been started.
+    /// Starts the thread that starts and cancels runs.
+    ///
+    /// The node must already have been started.
     ///
     /// `openJobsChanged` receives the jobs that have not ended, on the event loop, after every change of the catalog.
     package init(
@@ -95,7 +97,9 @@ package final class JobManager: NodeService {
         node.post { $0.attach(self, as: .jobs) }
     }
 
-    /// Ends all runs, whose jobs go on elsewhere, and the worker processes of this node.
+    /// Stops all runs and this node's worker processes.
+    ///
+    /// The jobs resume on other nodes.
     package func stop() {
         let runs = self.state.withLock { state in
             state.isStopped = true
@@ -109,7 +113,8 @@ package final class JobManager: NodeService {
         self.questions.close()
     }
 
-    /// Says that nobody drives these runs any more: others begin the jobs at once, and don't wait until they miss this node.
+    /// Records that these runs have no manager, so that other nodes restart the jobs without waiting to detect this
+    /// node's loss.
     private func handOver(_ epochs: [UInt64: UInt64]) {
         let left = Countdown(epochs.count)
         for (job, epoch) in epochs {
@@ -118,19 +123,19 @@ package final class JobManager: NodeService {
                 node.call(.command(command.encoded), group: JobCatalog.group) { _ in left.countDown() }
             }
         }
-        // Without a leader nobody hears it, and they miss this node soon enough.
+        // Without a leader the commands are lost, but the other nodes soon detect that this node is gone.
         left.wait(milliseconds: Self.repeatMilliseconds)
     }
 
     // MARK: Deciding
 
-    /// From one look at orders that nobody has confirmed to the next.
+    /// The interval at which unacknowledged commands are resent.
     private static let repeatMilliseconds: Int64 = 500
 
-    /// From one question for free slots to the next.
+    /// The interval between requests for the nodes' slots.
     private static let slotInterval = Duration.seconds(10)
 
-    /// Begins and cancels what the catalog wants; false at the end.
+    /// Starts and cancels runs according to the catalog, and returns false once the manager has stopped.
     private func look() -> Bool {
         self.wakeup.wait(milliseconds: Self.repeatMilliseconds)
         self.workers.carryOutOrders()
@@ -172,7 +177,7 @@ package final class JobManager: NodeService {
         return !isOver
     }
 
-    /// Hears whether others drive what the log says they do.
+    /// Checks that other managers are running the jobs that the catalog assigns to them.
     private func askManagers() {
         let managers = self.state.withLock { $0.scheduler.otherManagers }
         for manager in managers {
@@ -185,7 +190,7 @@ package final class JobManager: NodeService {
         }
     }
 
-    /// Learns how many slots there are, and what each job consists of.
+    /// Refreshes the nodes' slot counts and determines the contents of new jobs.
     private func countSlots() {
         let now = self.clock.now
         let (isDue, unknown) = self.state.withLock { state in
@@ -201,7 +206,7 @@ package final class JobManager: NodeService {
         }
     }
 
-    /// Lets whoever places streams know which nodes have room.
+    /// Updates the stream placement with the nodes' slots and the streams' current workers.
     private func notePlacements() {
         let streams = self.state.withLock { $0.scheduler.streams }.map { ($0.id, $0.workers) }
         let nodes = zip(self.workers.nodes, self.workers.slots).map { node, slots in
@@ -240,7 +245,7 @@ package final class JobManager: NodeService {
         }
     }
 
-    /// Lets all nodes remove the state of jobs that nobody wants any more.
+    /// Instructs all nodes to remove the state of jobs that is no longer needed.
     private func tellWhatToKeep() {
         let nodes = self.workers.nodes.map(\.id)
         let news = self.state.withLock { state -> (kept: KeptState, isNew: Bool)? in
@@ -251,7 +256,7 @@ package final class JobManager: NodeService {
         }
         guard let news, news.isNew else { return }
         let question = NodeQuestion.keepOnly(news.kept.jobs, through: news.kept.newest)
-        // One that doesn't hear it now does when something changes the next time.
+        // A node that misses this request gets another after the next change.
         for target in nodes {
             self.node.post { $0.ask(question.bytes, of: target, .jobs, milliseconds: Self.repeatMilliseconds) { _ in } }
         }
