@@ -166,10 +166,10 @@ package final class ActorNodeService: NodeService, DataFollower {
         func add(_ name: String, _ help: String, _ kind: NodeMetrics.Kind, _ figure: (ActorFigures) -> Int) {
             metrics.add(name, help, kind, all.map { (NodeMetrics.labels([("program", $0.key)]), figure($0.value)) })
         }
-        add("actor_messages_total", "Messages that actors were given here.", .counter, \.messageCount)
-        add("actor_failures_total", "Messages that failed, or that no clause took.", .counter, \.refusalCount)
-        add("actor_conflicts_total", "Turns that ran again as others were faster.", .counter, \.conflictCount)
-        add("actors_active", "Actors of this node that have messages.", .gauge, \.activeCount)
+        add("actor_messages_total", "Messages delivered to actors on this node.", .counter, \.messageCount)
+        add("actor_failures_total", "Messages that failed or matched no receive clause.", .counter, \.refusalCount)
+        add("actor_conflicts_total", "Actor turns that were retried after a conflict.", .counter, \.conflictCount)
+        add("actors_active", "Actors on this node that have pending messages.", .gauge, \.activeCount)
     }
 
     /// Starts and stops actor systems to match the programs that should run on this node.
@@ -231,7 +231,9 @@ package final class ActorNodeService: NodeService, DataFollower {
             system.deploy(from: program.sourceFile, job: program.job, revision: program.revision)
             return system
         } catch {
-            self.node.note("can't run the actors of \(name) here: \(error); run the same weir on all nodes")
+            self.node.note(
+                "cannot run the actors of \(name) on this node: \(error); run the same version of weir on all nodes"
+            )
             earlier?.close()
             return nil
         }

@@ -132,7 +132,7 @@ package struct ActorProgram: Hashable, Sendable {
 
     package init(_ bytes: [UInt8]) throws(MessageError) {
         var reader = MessageReader(bytes)
-        guard try reader.read(UInt8.self) == Self.form else { throw .invalid("the form of a program", offset: 0) }
+        guard try reader.read(UInt8.self) == Self.form else { throw .invalid("the format of a program", offset: 0) }
         self.job = try reader.read()
         self.sourceName = try reader.readText()
         self.source = try reader.readBytes()

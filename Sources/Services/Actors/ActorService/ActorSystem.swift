@@ -342,7 +342,7 @@ package final class ActorSystem: DataFollower {
         Failpoint.turnEnded.reach()
         return DataRequest(transaction) { [actor] result in
             if case .failure(.refused(let reason)) = result {
-                self.note("actors wait: \(reason)", after: Self.patience)
+                self.note("actors are blocked: \(reason)", after: Self.patience)
             }
             if case .success(.done) = result { transients?.add(actor.passed) }
             if case .failure = result, let maker { transients?.doubt(maker) }
@@ -370,8 +370,11 @@ package final class ActorSystem: DataFollower {
             self.surroundings.eventual?.apply(actor.eventualWrites)
             for line in actor.lines { self.surroundings.tell(line) }
             for node in actor.chosenNodes where self.state.withLock({ $0.nodeNames[node] == nil }) {
-                let advice = "name one that 'weir nodes' lists, or start one with --label name=\(node)"
-                self.note("spawn-actor: there is no node \(node), so its actors run on others: \(advice)", after: .zero)
+                let advice = "use a node that 'weir nodes' lists, or start one with --label name=\(node)"
+                self.note(
+                    "spawn-actor: there is no node \(node), so its actors run on other nodes; \(advice)",
+                    after: .zero
+                )
             }
             for span in actor.spans { self.surroundings.record(span, took: self.timer.now - begin) }
             self.state.withLock { state in
@@ -417,8 +420,8 @@ package final class ActorSystem: DataFollower {
 
     private func noteFull() {
         self.note(
-            "actors wait: the states and messages of \(self.program), its dead letters or a map have as many bytes as "
-                + "they may have; 'weir data' shows which, and 'weir data remove' makes room",
+            "actors are blocked: the states and messages of \(self.program), its dead letters or a map reached the "
+                + "size limit; run 'weir data' to see which, and free space with 'weir data remove'",
             after: .zero
         )
     }

@@ -306,7 +306,7 @@ package final class TransientSystem: Sendable {
         case .span(let span, let milliseconds): self.surroundings.record(span, took: .milliseconds(milliseconds))
         case .commit(let ticket, let transaction):
             let request = DataRequest(transaction) { [board = self.board] result in
-                var reason = "can't read the answer of the cluster: run the same weir everywhere"
+                var reason = "cannot decode the cluster's response: run the same version of weir on all nodes"
                 if case .failure(let error) = result { reason = error.description }
                 // The usual description recommends an Idempotency-Key, which only clients of the HTTP API have.
                 if case .failure(.unknownOutcome) = result {

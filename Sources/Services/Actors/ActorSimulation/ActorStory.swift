@@ -41,7 +41,7 @@ package struct ActorStory: Sendable {
         self.authors[version] = StoryText.program
         let deeds = transaction.operations.compactMap { self.text($0, of: nil, before) }
         guard let first = deeds.first else { return }
-        if deeds.count == 1 { self.add("the program \(first)") } else { self.add("the program, at once:", deeds) }
+        if deeds.count == 1 { self.add("the program \(first)") } else { self.add("the program, atomically:", deeds) }
     }
 
     mutating func add(_ turn: Turn, _ transaction: DataTransaction, as version: UInt64, before: DataStore) {
@@ -89,7 +89,7 @@ package struct ActorStory: Sendable {
         switch signal {
         case .letter(let letter, _): self.text(taking: letter, from: author)
         case .down(let actor, let reason):
-            "hears that \(StoryText.name(actor.address(of: "", types))) has ended: \(reason)"
+            "is notified that \(StoryText.name(actor.address(of: "", types))) has ended: \(reason)"
         case .probe, .withdrawal, .passedOn, .arrival, .timer, nil: nil
         }
     }
@@ -98,24 +98,24 @@ package struct ActorStory: Sendable {
         switch letter {
         case .message(let content, _):
             let message = StoryMessage(content)
-            guard let author else { return "gets \(message.text), for which the time has come" }
+            guard let author else { return "gets the scheduled message \(message.text)" }
             switch message.kind {
-            case .answer(let request): return "gets the answer to \(request) from \(author): \(message.text)"
-            case .failure(let request): return "hears from \(author) that \(request) failed: \(message.text)"
+            case .answer(let request): return "gets the reply to \(request) from \(author): \(message.text)"
+            case .failure(let request): return "is notified by \(author) that \(request) failed: \(message.text)"
             case .question, .statement: return "gets \(message.text) from \(author)"
             }
-        case .spawn: return "begins"
-        case .watch(let watcher): return "is watched by \(StoryText.name(watcher)) from now on"
-        case .answer: return "gives an answer for which the time has come"
+        case .spawn: return "starts"
+        case .watch(let watcher): return "is now watched by \(StoryText.name(watcher))"
+        case .answer: return "sends a scheduled reply"
         case .restart: return "is restarted"
-        case .restartOthers: return "has others restarted"
-        case nil: return "gets what can't be read"
+        case .restartOthers: return "restarts other actors"
+        case nil: return "gets an unreadable message"
         }
     }
 
     // MARK: Changes
 
-    private static let refusal = "doesn't take it: "
+    private static let refusal = "rejects the message: "
 
     /// Describes an operation, or returns nil if it is of no interest to the user.
     ///
@@ -126,16 +126,16 @@ package struct ActorStory: Sendable {
         case .remove(let key): self.text(removing: key)
         case .append(let key, let content, let milliseconds):
             self.text(appending: content, to: key)
-                + (milliseconds > 0 ? ", to come in \(StoryText.text(milliseconds: milliseconds))" : "")
+                + (milliseconds > 0 ? ", to arrive in \(StoryText.text(milliseconds: milliseconds))" : "")
         case .take(let key, let number, _):
             if let item = before.items(of: key, after: number - 1, limit: 1).first, item.number == number {
                 "takes \(StoryText.text(item.content)) out of \(StoryText.name(key))"
             } else {
                 "is done with an item of \(StoryText.name(key))"
             }
-        case .dequeue(let key): "takes what is first in \(StoryText.name(key))"
+        case .dequeue(let key): "takes the first item of \(StoryText.name(key))"
         case .lease(let key, let milliseconds, _, _):
-            "leases what is first in \(StoryText.name(key)), for \(StoryText.text(milliseconds: milliseconds))"
+            "leases the first item of \(StoryText.name(key)) for \(StoryText.text(milliseconds: milliseconds))"
         case .removeNamed(let key, let name?):
             before.hasItem(named: name, in: key) ? "cancels its timer \(StoryText.text(name))" : nil
         case .expect, .renew, .renewLease, .removeNamed, .skipVersions: nil
@@ -152,7 +152,7 @@ package struct ActorStory: Sendable {
         }
         if key.space == ActorQuestion.space {
             guard case .value(let content) = try? ActorAnswer(value) else { return nil }
-            return "answers \(StoryText.program): \(StoryText.text(content))"
+            return "replies to \(StoryText.program): \(StoryText.text(content))"
         }
         let name = StoryText.name(key)
         switch StoryText.form(of: key) {
@@ -168,7 +168,7 @@ package struct ActorStory: Sendable {
     private func text(removing key: DataKey) -> String? {
         if ActorAddress(key) != nil { return "ends" }
         switch StoryText.form(of: key) {
-        case "lock": return "gives the lock \(StoryText.name(key)) back"
+        case "lock": return "releases the lock \(StoryText.name(key))"
         case "map": return "removes \(StoryText.name(key))"
         default: return nil
         }
@@ -188,15 +188,15 @@ package struct ActorStory: Sendable {
             let message = StoryMessage(content)
             switch message.kind {
             case .question: return "asks \(name): \(message.text)"
-            case .answer: return "answers \(name): \(message.text)"
-            case .failure: return "tells \(name) that it failed"
+            case .answer: return "replies to \(name): \(message.text)"
+            case .failure: return "reports a failure to \(name)"
             case .statement: return "sends \(message.text) to \(name)"
             }
         case .spawn: return "spawns \(name)"
         case .watch: return "watches \(name)"
         case .restart: return "restarts \(name)"
-        case .restartOthers(let types, _): return "is to restart all of \(types.joined(separator: ", "))"
-        case .answer, nil: return "answers later"
+        case .restartOthers(let types, _): return "requests a restart of all \(types.joined(separator: ", "))"
+        case .answer, nil: return "schedules a reply"
         }
     }
 }

@@ -34,13 +34,13 @@ extension SimulatedActors {
         let name = commit.actor.flatMap { self.transients?.address(of: $0) }.map { StoryText.name($0) }
         let reads = self.story?.reads(in: commit.transaction, of: self.log.store) ?? []
         var (outcome, details) = self.commit(commit.transaction, of: name)
-        if case .done = outcome { details = reads + details } else { details = ["finds that others were faster"] }
+        if case .done = outcome { details = reads + details } else { details = ["has a transaction conflict"] }
         // Invariants must also hold between the transactions of a clause.
         self.changed()
         if self.failure == nil {
             details += self.round(of: commit.actor) { $0.take(.committed(ticket: commit.ticket, outcome, reason: "")) }
         }
-        if !details.isEmpty { self.story?.add("\(name ?? "an actor") goes on", details) }
+        if !details.isEmpty { self.story?.add("\(name ?? "an actor") resumes", details) }
         self.changed()
     }
 
@@ -66,7 +66,7 @@ extension SimulatedActors {
         for transaction in Will.executions(of: self.program, in: self.log.store, isDue: { _, _ in true }) {
             details += self.commit(transaction, of: "a lost node").details
         }
-        self.story?.add("the node is lost that has the actors which aren't durable", details)
+        self.story?.add("the node that hosts the transient actors is lost", details)
         self.changed()
     }
 
@@ -91,9 +91,9 @@ extension SimulatedActors {
         if self.isQuiet {
             self.transients?.lineUpQuestions()
             self.transients?.actors.lookAtPatients()
-            details += self.endRound(of: nil, called: "an actor that has waited")
+            details += self.endRound(of: nil, called: "a waiting actor")
         }
-        if !details.isEmpty { self.story?.add("the time has come for actors that aren't durable:", details) }
+        if !details.isEmpty { self.story?.add("timers of transient actors expire:", details) }
     }
 
     private mutating func beginRound() {

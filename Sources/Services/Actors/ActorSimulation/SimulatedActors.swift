@@ -243,7 +243,7 @@ package struct SimulatedActors: ~Copyable {
             guard !self.hosts[host].isUp else { return }
             self.hosts[host].isUp = true
             self.haveAllLook()
-            self.story?.add("host \(host + 1) begins again")
+            self.story?.add("host \(host + 1) restarts")
         case .pass:
             guard let pause = self.pause else { return }
             self.log.pass(milliseconds: pause)

@@ -38,7 +38,7 @@ enum StoryText {
             let key = self.member("key", of: value).map { " \(self.text($0))" } ?? ""
             return "\(type.text.string)\(key)"
         }
-        if self.member("reply", of: value) != nil { return "who asked" }
+        if self.member("reply", of: value) != nil { return "the caller" }
         if value.tag == .nil { return "nil" }
         var buffer = ByteBuffer()
         var text = ValueText()

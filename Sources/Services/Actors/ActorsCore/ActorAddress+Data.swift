@@ -63,7 +63,7 @@ extension ActorQuestion {
         let bytes = [self.client, self.number].flatMap { number in
             (0..<8).map { UInt8(truncatingIfNeeded: number >> Int64(8 * $0)) }
         }
-        guard let key = DataKey(Self.space, bytes) else { preconditionFailure("sixteen bytes are a key") }
+        guard let key = DataKey(Self.space, bytes) else { preconditionFailure("sixteen bytes are always a valid key") }
         return key
     }
 }

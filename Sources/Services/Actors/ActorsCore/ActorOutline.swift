@@ -55,22 +55,24 @@ package struct ActorOutline: Hashable, Sendable {
         guard old.isDurable else { return nil }
         guard self.hasKeys(like: old) else {
             return
-                "\(self.name) has another :placement than its states, and nobody would reach them; give the type another "
-                + "name, or remove them with 'weir data remove --program'"
+                "\(self.name) has a different :placement than its stored states, which would become unreachable; "
+                + "rename the type, or remove the states with 'weir data remove --program'"
         }
         guard self.isDurable else {
-            return "\(self.name) isn't durable, and would lose its states; write :durable true, or remove them with "
-                + "'weir data remove --program'"
+            return "\(self.name) is not durable and would lose its stored states; set :durable true, or remove them "
+                + "with 'weir data remove --program'"
         }
         let advice =
-            "write :version \(old.version &+ 1) and an :upgrade, or remove them with 'weir data remove --program'"
+            "set :version \(old.version &+ 1) and add an :upgrade, or remove the states with 'weir data remove "
+            + "--program'"
         guard self.version >= old.version else {
-            return "\(self.name) has version \(self.version), and its states have version \(old.version); \(advice)"
+            return "\(self.name) has version \(self.version), but its stored states have version \(old.version); "
+                + "\(advice)"
         }
         let isAlike = self.shape == old.shape || self.shape.isEmpty || old.shape.isEmpty
         guard !isAlike, self.version == old.version || !self.hasUpgrade else { return nil }
         let (now, before) = (self.shape.trimmingPrefix("a "), old.shape.trimmingPrefix("a "))
-        return "the :state of \(self.name) is a \(now), and its states began as a \(before); \(advice)"
+        return "the :state of \(self.name) is a \(now), but its stored states started as a \(before); \(advice)"
     }
 }
 

@@ -119,7 +119,7 @@ package enum Letter: Hashable, Sendable {
             let types = try reader.readArray { reader throws(MessageError) in try reader.readText() }
             let last = try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
             self = .restartOthers(types, after: last.flatMap { DataKey(bytes: $0) })
-        default: throw .invalid("a letter", offset: 0)
+        default: throw .invalid("a mailbox message", offset: 0)
         }
         try reader.end()
     }

@@ -62,7 +62,7 @@ extension ActorTurn {
         } catch {
             guard error.code != .cancelled else { throw error }
             let name = machine.supervisors[supervisor].name
-            self.note("\(name) can't decide about \(self.address.type): \(error.code.message)")
+            self.note("supervisor \(name) failed to decide about \(self.address.type): \(error.code.message)")
             return .escalate
         }
     }
@@ -78,14 +78,14 @@ extension ActorTurn {
         let supervisor = supervision.supervisors[place]
         guard try self.count(moment.millisecondsSince1970, supervisor) else {
             let count = "\(supervisor.restartLimit) restarts in \(TimeSpan.text(of: supervisor.milliseconds))"
-            self.note("\(supervisor.name) has no more than \(count) for \(self.address.type)")
+            self.note("\(supervisor.name) reached its limit of \(count) for \(self.address.type)")
             return false
         }
         do throws(EvaluationError) {
             try self.beginAgain(by: &machine, at: moment)
         } catch {
             guard error.code != .cancelled else { throw error }
-            self.note("\(supervisor.name) can't restart \(self.address.type): \(error.code.message)")
+            self.note("\(supervisor.name) cannot restart \(self.address.type): \(error.code.message)")
             return false
         }
         // A restarted supervisor starts with an empty restart history.

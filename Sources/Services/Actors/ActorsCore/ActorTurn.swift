@@ -99,10 +99,11 @@ package struct ActorTurn: Sendable {
     package static func obstacle(_ key: DataKey, _ record: ActorRecord?, types: [ActorType]) -> String {
         let name = ActorAddress(key)?.type ?? "an actor"
         guard let type = types.first(where: { $0.name == name }), let record else {
-            return "messages for \(name) wait: this program doesn't define it; run one that does"
+            return "messages for \(name) are blocked: this program does not define the type; run a program that does"
         }
-        return "messages for \(name) wait: a newer program has made its state version \(record.version), and this one "
-            + "has version \(type.version); run the newer one, or raise :version here and write an :upgrade"
+        return "messages for \(name) are blocked: a newer program wrote version \(record.version) of its state, but "
+            + "this program has version \(type.version); run the newer program, or increase :version here and add an "
+            + ":upgrade"
     }
 
     /// Returns a warning that names the data on which this actor keeps conflicting, or nil if the conflict was not
@@ -113,8 +114,9 @@ package struct ActorTurn: Sendable {
         let reads = self.transaction().reads
         guard reads.indices.contains(read - 1) else { return nil }
         return
-            "\(self.address.type) runs a clause again and again, as others change \(reads[read - 1].key.space) while it does; "
-            + "its messages wait: read less there, do long work in another clause, or let one actor make all those changes"
+            "\(self.address.type) keeps retrying a clause because of concurrent changes to "
+            + "\(reads[read - 1].key.space), and its messages are blocked; read less of that data, move long work "
+            + "to another clause, or let one actor make all those changes"
     }
 
     package var hasRoom: Bool {
@@ -181,7 +183,7 @@ package struct ActorTurn: Sendable {
             self.failure = error
             self.fail(item, Self.reason(of: error))
         } catch {
-            self.reject(item, "it can't be read: \(error)")
+            self.reject(item, "the message cannot be decoded: \(error)")
         }
     }
 
@@ -227,7 +229,7 @@ package struct ActorTurn: Sendable {
                     try machine.upgrade(first, from: old, of: self.type, for: self.address, at: moment)
                 }
             } catch  where error.code != .cancelled {
-                let message = "its :upgrade from version \(record.version) fails: \(Self.reason(of: error))"
+                let message = "the :upgrade from version \(record.version) failed: \(Self.reason(of: error))"
                 throw EvaluationError(.host(message: message), at: error.range)
             }
             record.version = version
@@ -249,11 +251,14 @@ package struct ActorTurn: Sendable {
         at moment: ActorMoment
     ) throws(EvaluationError) {
         guard !envelope.isForeign || self.types[self.type].isExported else {
-            return self.fail(item, "it takes no messages of other programs; define it with :exported true")
+            return self.fail(
+                item,
+                "the actor does not accept messages from other programs; define it with :exported true"
+            )
         }
         // A spawned actor receives its spawn message before any other.
         guard self.record != nil || self.types[self.type].placement != .anywhere else {
-            return self.fail(item, "there is no such actor any more")
+            return self.fail(item, "the actor no longer exists")
         }
         try self.begin(nil, by: &machine, at: moment)
         let state = self.record?.state ?? []
@@ -308,7 +313,7 @@ package struct ActorTurn: Sendable {
         // before a message can end it.
         for spawn in step.spawned {
             guard let operations = ActorAddress.operations(of: spawn) else {
-                self.note("can't make a \(spawn.address.type): its key is too long")
+                self.note("cannot spawn \(spawn.address.type): its key is too long")
                 continue
             }
             self.byteCount += spawn.state?.count ?? 0
@@ -373,7 +378,7 @@ package struct ActorTurn: Sendable {
 
     mutating func post(_ letter: Letter, to address: ActorAddress, after milliseconds: Int64 = 0) {
         guard let key = address.dataKey else {
-            return self.note("can't write to \(address.type): its key is too long")
+            return self.note("cannot send to \(address.type): its key is too long")
         }
         let content = letter.encoded
         self.byteCount += key.bytes.count + content.count
@@ -402,7 +407,7 @@ package struct ActorTurn: Sendable {
 
     static func reason(of error: EvaluationError) -> String {
         guard case .stepLimit(let steps) = error.code else { return error.code.message }
-        return "it took more than \(steps) steps; is there an endless loop or recursion?"
+        return "the clause took more than \(steps) steps; is there an endless loop or recursion?"
     }
 
     /// Records and logs a rejection.
@@ -412,7 +417,7 @@ package struct ActorTurn: Sendable {
         let name = content.flatMap { ActorMessage.name(of: $0) } ?? "a message"
         self.refusalCount += 1
         if self.traced != nil { self.spans[self.spans.count - 1].failure = reason }
-        self.note("\(self.address.type) didn't take \(name): \(reason)")
+        self.note("\(self.address.type) did not handle \(name): \(reason)")
     }
 
     private mutating func reject(_ item: QueueItem, _ reason: String) {

@@ -11,7 +11,7 @@ extension DataPlace {
             case .failures(let name): DataKey(failuresOf: name)
             case .lock(let name): DataKey(lock: name)
             }
-        guard let key else { preconditionFailure("names and keys that programs may have are short enough") }
+        guard let key else { preconditionFailure("valid names and keys always fit in a store key") }
         return key
     }
 }

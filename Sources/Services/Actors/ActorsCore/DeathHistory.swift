@@ -11,7 +11,7 @@ package struct DeathHistory: Sendable {
 
     /// The failure reason that is reported for a poison message.
     package static let reason =
-        "its process died \(deathsLimit) times while it worked on it; mend that, and send it again"
+        "the process crashed \(deathsLimit) times while handling this message; fix the cause and resend it"
 
     /// Creates a history from message numbers, ignoring zeros.
     package init(_ letters: [UInt64]) {

@@ -106,7 +106,7 @@ extension DataCommand {
 
     private init(from reader: inout MessageReader) throws(MessageError) {
         let form = try reader.read(UInt8.self)
-        guard form <= Self.newestForm else { throw .invalid("the form of a command", offset: 0) }
+        guard form <= Self.newestForm else { throw .invalid("the format of a command", offset: 0) }
         switch try reader.read(UInt8.self) {
         case Tag.transact:
             var transaction = try DataTransaction(from: &reader)
@@ -279,7 +279,7 @@ extension DataTransaction {
                 name: try reader.readOptional { reader throws(MessageError) in try reader.readBytes() }
             )
         case Tag.skipVersions: .skipVersions(to: try reader.read())
-        default: throw .invalid("the kind of a change", offset: reader.position - 1)
+        default: throw .invalid("the kind of an operation", offset: reader.position - 1)
         }
     }
 }
@@ -310,7 +310,7 @@ extension MessageReader {
     fileprivate mutating func readBuckets() throws(MessageError) -> Range<Int> {
         let offset = self.position
         let (first, end) = (Int(try self.read(UInt16.self)), Int(try self.read(UInt16.self)))
-        guard first <= end, end <= DataKey.bucketCount else { throw .invalid("some buckets", offset: offset) }
+        guard first <= end, end <= DataKey.bucketCount else { throw .invalid("a range of buckets", offset: offset) }
         return first..<end
     }
 

@@ -96,7 +96,7 @@ package enum DataQuery: Hashable, Sendable {
         case Tag.changes: self = .changes(space: try reader.readText(), after: try reader.read())
         case Tag.feed: self = .feed(try reader.read(), after: try reader.read())
         case Tag.extent: self = .extent(of: try reader.readKey())
-        default: throw .invalid("a question", offset: 0)
+        default: throw .invalid("a query", offset: 0)
         }
         try reader.end()
     }

@@ -196,7 +196,7 @@ extension DataSessions {
                 session.outcomeBytes += outcome.byteCount
             }
             guard let deadline = try reader.readDeadline() else {
-                throw .invalid("the end of a session", offset: reader.position)
+                throw .invalid("the deadline of a session", offset: reader.position)
             }
             restored.append((id, session, deadline))
         }

@@ -68,7 +68,7 @@ package struct ProgramJournal: Sendable {
     package init(client: UInt64) { self.init(DataKey(KeySpace.clients.rawValue, "\(client)".utf8), isOfJob: false, 0) }
 
     private init(_ key: DataKey?, isOfJob: Bool, _ epoch: UInt64) {
-        guard let key else { preconditionFailure("a number is short enough for a key") }
+        guard let key else { preconditionFailure("a number always fits in a key") }
         (self.key, self.isOfJob) = (key, isOfJob)
         (self.head, self.proposed) = (Head(epoch: epoch), Head(epoch: epoch))
     }

@@ -121,7 +121,7 @@ struct Stamp: RawRepresentable, Hashable, Comparable, Sendable {
     init(rawValue: UInt64) { self.rawValue = rawValue }
 
     init(index: UInt64, change: Int) {
-        precondition(change < Self.changesLimit, "an entry changes less")
+        precondition(change < Self.changesLimit, "an entry has too many changes")
         self.rawValue = index << 16 | UInt64(change)
     }
 

@@ -105,11 +105,11 @@ package final class ClusterDataLog: DataLog, NodeService {
     }
 
     static let feedRefusal = ClusterError.refused(
-        "can't retain the changes of a map or renew a lease while a node runs an older version: upgrade all nodes"
+        "cannot retain the changes of a map or renew a lease while a node runs an older version: upgrade all nodes"
     )
 
     static let timerRefusal = ClusterError.refused(
-        "can't use named timers while a node runs an older version: upgrade all nodes"
+        "cannot use named timers while a node runs an older version: upgrade all nodes"
     )
 
     /// Returns the newest command format that all members can read.
@@ -342,7 +342,7 @@ package final class ClusterDataLog: DataLog, NodeService {
 
     package func count(into metrics: inout NodeMetrics) {
         guard let figures = self.state.withLock({ $0.figures }) else { return }
-        metrics.add("data_bytes", "What the exact data take here.", .gauge, [("", figures.byteCount)])
+        metrics.add("data_bytes", "Size of the transactional store on this node.", .gauge, [("", figures.byteCount)])
         metrics.add("data_spaces", "Maps, queues, locks and programs with actors.", .gauge, [("", figures.spaceCount)])
         metrics.add(
             "data_led_seconds_total",

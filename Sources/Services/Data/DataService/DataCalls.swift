@@ -36,21 +36,22 @@ package struct DataCalls {
     }
 
     package static let unreadable = EvaluationError.Code.host(
-        message: "can't read the answer of the cluster: run the same weir everywhere"
+        message: "cannot decode the cluster's response: run the same version of weir on all nodes"
     )
 
     package static let doubt = EvaluationError.Code.host(
         message:
-            "can't say whether it was done: the cluster hasn't answered in time; it counts once or not at all, so read "
-            + "before you write again; a longer :timeout, and all nodes in --server, outlast the loss of one"
+            "timed out, outcome unknown: the cluster did not respond in time, and the write committed either once or "
+            + "not at all; read before you retry; to survive the loss of a node, increase :timeout and list all "
+            + "nodes in --server"
     )
 
     /// Returns the error for a rejected transaction that cannot conflict.
     package static func refusal(_ outcome: DataOutcome) -> EvaluationError.Code {
         guard outcome == .full else { return self.unreadable }
         return .host(
-            message: "can't write: a map, a queue or the actors of a program may take 1 GiB, and all together 8 GiB; "
-                + "remove something, give entries a :ttl, or send no faster than actors work"
+            message: "cannot write: a map, a queue or a program's actors are limited to 1 GiB each, and the store to 8 "
+                + "GiB; remove data, give entries a :ttl, or send messages no faster than actors handle them"
         )
     }
 

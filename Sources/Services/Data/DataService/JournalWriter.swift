@@ -109,11 +109,11 @@ package final class JournalWriter: Sendable {
         _ body: () throws(ProgramJournal.Obstacle) -> Result
     ) throws(EvaluationError.Code) -> Result {
         do throws(ProgramJournal.Obstacle) { return try body() } catch {
-            guard error == .incomplete else { throw .host(message: "another node goes on with the program") }
+            guard error == .incomplete else { throw .host(message: "another node has taken over the program") }
             throw .host(
                 message:
-                    "can't go on where the program was when its node was lost: it had done more than its journal keeps; "
-                    + "nothing was done twice; submit what is left, and let actors do work that has no end"
+                    "cannot resume the program after its node was lost: it had done more than its journal can hold; "
+                    + "nothing was done twice; submit the remaining work, and use actors for work that never ends"
             )
         }
     }
@@ -197,7 +197,8 @@ package final class JournalWriter: Sendable {
             if calls.isCancelled() { throw .cancelled }
             guard !calls.isOver else {
                 throw .host(
-                    message: "can't write: earlier messages still wait for the log; nothing was changed, try again"
+                    message: "cannot write: earlier messages are still waiting to be committed; nothing was changed, "
+                        + "so try again"
                 )
             }
             self.progress.wait(milliseconds: Self.pauseMilliseconds)

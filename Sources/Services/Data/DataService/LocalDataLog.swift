@@ -22,7 +22,7 @@ package final class LocalDataLog: DataLog {
     }
 
     private static let places = DataPlaces(itself: ReplicaID(node: 1), all: [ReplicaID(node: 1)])
-    private static let closed = ClusterError.refused("can't write: the program is ending")
+    private static let closed = ClusterError.refused("cannot write: the program is ending")
     private static let tickMilliseconds: Int64 = 5
 
     private let clock: any MonotonicClock

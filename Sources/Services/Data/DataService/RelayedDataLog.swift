@@ -46,7 +46,7 @@ package struct RelayedDataLog: DataLog {
         } else if tag == .query, let query = try? DataQuery(body) {
             log.ask(query) { respond(self.response(of: $0)) }
         } else {
-            respond(self.response(of: .failure(.refused("can't read the request of a worker process"))))
+            respond(self.response(of: .failure(.refused("cannot read the request of a worker process"))))
         }
     }
 

@@ -154,7 +154,7 @@ package struct SinkSession {
     private static func failure(_ failure: SinkProtocol.Failure) -> StoreFailure {
         switch failure {
         case .fenced: StoreFailure("another run of this job has taken over its output", isTransient: false)
-        case .moved: StoreFailure("a delayed transaction has committed meanwhile", isTransient: true)
+        case .moved: StoreFailure("a delayed transaction has committed in the meantime", isTransient: true)
         case .contended: StoreFailure("other runs of this job are writing the same output", isTransient: true)
         case .unreadable: .unreadable
         case .refused(let outcome): StoreClient.failure(outcome)

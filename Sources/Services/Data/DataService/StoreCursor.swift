@@ -65,8 +65,8 @@ package struct MapCursor: StoreCursor {
 
     private static let historyGone = StoreFailure(
         "the changes that this stream has not read are gone, because they exceeded :retain, the store dropped them to "
-            + "make room for other readers, or it is another store; start the stream without its checkpoint to read "
-            + "a new snapshot",
+            + "free space for other readers, or this is a different store; start the stream without its checkpoint to "
+            + "read a new snapshot",
         isTransient: false
     )
 
@@ -204,8 +204,8 @@ package struct QueueCursor: StoreCursor {
     private func progress() throws(StoreFailure) -> (removed: UInt64, version: UInt64) {
         guard let row = try self.client.row(self.registration), let removed = self.removed(in: row) else {
             let message =
-                "another stream has started to read it, or it is in another store; only one stream can read a queue, "
-                + "so stop the other one and start this one without its checkpoint"
+                "another stream has started to read the queue, or the queue is in a different store; only one stream "
+                + "can read a queue, so stop the other one and start this one without its checkpoint"
             throw StoreFailure(message, isTransient: false)
         }
         return (removed, row.version)

@@ -152,7 +152,8 @@ extension EventualReplica {
             let name = self.collections[collection].declaration.name
             let subject = request.key == nil ? "some of its keys" : "this key"
             throw .unavailable(
-                "can't read \(name): no node that stores \(subject) is reachable; retry later, or raise its :replication"
+                "cannot read \(name): no node that stores \(subject) is reachable; retry later, or increase its "
+                    + ":replication"
             )
         }
     }

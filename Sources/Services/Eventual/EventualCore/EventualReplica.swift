@@ -111,8 +111,8 @@ package struct EventualReplica: Sendable {
     package mutating func open(_ declaration: EventualCollection) throws(EvaluationError.Code) -> Int {
         guard let index = self.index(of: declaration, limit: Self.collectionsLimit) else {
             throw .host(
-                message: "can't create \(declaration.name): a cluster may have \(Self.collectionsLimit) eventually "
-                    + "consistent maps, counters and sets; use the keys of one map instead"
+                message: "cannot create \(declaration.name): a cluster can have at most \(Self.collectionsLimit) "
+                    + "eventually consistent maps, counters and sets; use the keys of one map instead"
             )
         }
         return index
@@ -262,7 +262,7 @@ package struct EventualReplica: Sendable {
         guard self.byteCount >= Self.bytesLimit else { return }
         throw .host(
             message:
-                "can't write: the eventually consistent data on this node has reached \(Self.bytesLimit >> 30) GiB; "
+                "cannot write: the eventually consistent data on this node has reached \(Self.bytesLimit >> 30) GiB; "
                 + "remove entries, give them a :ttl, or add nodes"
         )
     }

@@ -83,7 +83,11 @@ struct EventualLog: Sendable {
         let start = try self.read(self.magic.count, at: 0, of: file)
         guard start.count == self.magic.count else { return true }
         guard start == self.magic || !start.starts(with: self.magic.dropLast(2)) else {
-            throw EnvironmentError("read '\(file.path)'", reason: .other(code: 0), detail: "a newer Weir wrote it")
+            throw EnvironmentError(
+                "read '\(file.path)'",
+                reason: .other(code: 0),
+                detail: "a newer version of Weir wrote it"
+            )
         }
         var (offset, isIntact) = (Int64(start.count), start == self.magic)
         while offset < size {

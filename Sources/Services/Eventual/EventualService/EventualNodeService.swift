@@ -119,7 +119,7 @@ package final class EventualNodeService: NodeService {
         let sent = store.sentBytes.load(ordering: .relaxed)
         metrics.add("eventual_entries", "Keys of eventually consistent data on this node.", .gauge, [("", entries)])
         metrics.add("eventual_bytes", "Estimated memory of those keys.", .gauge, [("", bytes)])
-        metrics.add("eventual_handoffs", "Buckets that wait to be handed over to a replica.", .gauge, [("", handoffs)])
+        metrics.add("eventual_handoffs", "Buckets waiting to be handed over to a replica.", .gauge, [("", handoffs)])
         metrics.add("eventual_sent_bytes_total", "Bytes of replication sent to other nodes.", .counter, [("", sent)])
     }
 

@@ -127,7 +127,7 @@ extension LocalEventualStore {
     }
 
     private func fail(_ error: EnvironmentError, _ flushes: [Waiter]) {
-        let failure = EvaluationError.Code.host(message: "eventually consistent data can't be stored: \(error)")
+        let failure = EvaluationError.Code.host(message: "eventually consistent data cannot be stored: \(error)")
         self.configuration.warn(failure.message)
         let waiters = self.state.withLock { state in
             state.failure = failure

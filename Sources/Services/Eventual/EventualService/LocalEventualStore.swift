@@ -129,7 +129,7 @@ package final class LocalEventualStore: EventualStore {
         self.thread.withLock { $0 = nil }
     }
 
-    static let closed = EvaluationError.Code.unavailable("can't use eventually consistent data: the node is stopping")
+    static let closed = EvaluationError.Code.unavailable("cannot use eventually consistent data: the node is stopping")
 
     var now: Int64 { SystemMonotonicClock().nanoseconds / 1_000_000 + self.clockOffset }
 

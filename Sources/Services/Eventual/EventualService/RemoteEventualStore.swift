@@ -61,12 +61,12 @@ package final class RemoteEventualStore: EventualStore {
         switch self.send(call.encoded) {
         case .failure(.unknownOutcome):
             throw .unavailable(
-                "the reply of the node did not arrive or exceeded 64 MiB; a write may have been applied all the same"
+                "the node's reply did not arrive or exceeded 64 MiB; a write may still have been applied"
             )
         case .failure(let error): throw .unavailable(error.description)
         case .success(let bytes):
             guard let reply = try? RemoteCall.reply(bytes) else {
-                throw .host(message: "can't read the reply of the node: run the same weir everywhere")
+                throw .host(message: "cannot decode the node's reply: run the same version of weir everywhere")
             }
             return try reply.get()
         }

@@ -36,7 +36,7 @@ package struct FailureText {
         case .disordered(let record):
             JobFailure(
                 .userError,
-                message: "the record at \(Self.text(of: record.place, nil)) is late: its input isn't in order of time"
+                message: "the record at \(Self.text(of: record.place, nil)) is late: its input is not in time order"
             )
         case .cancelled:
             JobFailure(.permanent, message: "the job was cancelled")
@@ -46,8 +46,8 @@ package struct FailureText {
     private func text(ofUndecodable place: RecordPlace, _ reason: String) -> String {
         let line = self.sight.line(of: place)
         let record = line.map { ". The record: \($0.text)" } ?? ""
-        return "can't decode the record at \(Self.text(of: place, line)): \(reason); "
-            + ":on-error 'skip leaves such records out\(record)"
+        return "cannot decode the record at \(Self.text(of: place, line)): \(reason); set :on-error 'skip to skip such "
+            + "records\(record)"
     }
 
     /// Returns the error message with the position in the input and the line of the program.
@@ -59,9 +59,9 @@ package struct FailureText {
             error.code.name,
             error.code.message(evaluating: place.isGroup ? "one key" : "one record"),
             help: place.isGroup
-                ? "it was working on \(place.resource)\(self.misfit(among: place, error))"
-                : "it was evaluating the record at \(Self.text(of: place, line))\(record)"
-                    + (error.code.isProgramFault ? "" : "\nhelp: :on-error 'skip leaves such records out"),
+                ? "the error occurred while processing \(place.resource)\(self.misfit(among: place, error))"
+                : "the error occurred while evaluating the record at \(Self.text(of: place, line))\(record)"
+                    + (error.code.isProgramFault ? "" : "\nhelp: set :on-error 'skip to skip such records"),
             at: error.range
         )
         return DiagnosticRenderer(source: self.source).text(diagnostic)

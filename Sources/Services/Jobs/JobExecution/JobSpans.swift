@@ -27,7 +27,7 @@ struct JobSpans {
         case .subtaskStarted(let attempt): self.begin(attempt, worker)
         case .subtaskFinished(let attempt): self.end(attempt, failure: nil)
         case .subtaskFailed(let attempt, let failure): self.end(attempt, failure: failure.message)
-        case .subtaskCancelled(let attempt): self.end(attempt, failure: "it was cancelled")
+        case .subtaskCancelled(let attempt): self.end(attempt, failure: "the subtask was cancelled")
         case .workerLost(_, let attempts, let failure):
             for attempt in attempts { self.end(attempt, failure: failure.message) }
         case .splitsEnumerated, .sinksPrepared, .sinksCommitted, .sinksAborted: self.effect?.end()
@@ -70,12 +70,12 @@ struct JobSpans {
     ///
     /// `how` describes an unexpected exit, and is nil if the worker was stopped deliberately.
     mutating func end(_ worker: WorkerID, how: String?) {
-        self.workers.removeValue(forKey: worker)?.end(failure: how.map { "it \($0)" })
+        self.workers.removeValue(forKey: worker)?.end(failure: how.map { "the process \($0)" })
     }
 
     /// Ends the job's span and all that are still open.
     mutating func end(_ summary: JobSummary) {
-        for span in self.subtasks.values { span.end(failure: "the job ended before it") }
+        for span in self.subtasks.values { span.end(failure: "the job ended before the subtask") }
         self.subtasks = [:]
         for span in self.workers.values { span.end() }
         self.workers = [:]

@@ -112,7 +112,7 @@ package final class LocalJob: Sendable {
         case .commitSinks(let attempts): self.report(self.ends.commitSinks(outputs, of: attempts))
         case .abortSinks: self.report(self.ends.abortSinks())
         case .start, .stateChanged, .assign, .noMoreSplits, .store, .removeOutputs, .cancel, .failed:
-            preconditionFailure("other effects are performed at once")
+            preconditionFailure("other effects are performed immediately")
         }
     }
 
@@ -187,7 +187,7 @@ extension LocalJob: WorkerReport {
                 case .assign(let splits, let to): state.worker?.post(.assign(splits), to: to.subtask)
                 case .noMoreSplits(let to): state.worker?.post(.noMoreSplits, to: to.subtask)
                 case .store, .removeOutputs:
-                    preconditionFailure("subtasks of one process hand each other what they make")
+                    preconditionFailure("subtasks in one process exchange their output directly")
                 case .cancel: cancels = true
                 case .failed(let failure): state.failures.append(failure)
                 case .prepareSinks, .commitSinks, .abortSinks: state.pending.append(effect)

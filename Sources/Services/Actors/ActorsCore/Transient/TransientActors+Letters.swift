@@ -184,7 +184,7 @@ extension TransientActors {
         let content = NumberedReply(delivery.content)?.message ?? delivery.content
         self.refusalCount += 1
         self.record(delivery, failure: reason)
-        self.note("\(address.type) didn't take \(ActorMessage.name(of: content) ?? "a message"): \(reason)")
+        self.note("\(address.type) did not handle \(ActorMessage.name(of: content) ?? "a message"): \(reason)")
         guard let notice = ActorMessage.failure(of: content, reason: "\(address.type): \(reason)") else {
             let name = [self.moment.version << 16, UInt64(self.makeNumber()), self.random.next()]
             let row = DeadLetter(of: address, Letter.message(content).encoded, reason).row(name)
@@ -208,7 +208,7 @@ extension TransientActors {
     /// Sends a message to a transient or durable actor.
     mutating func post(_ letter: Letter, to address: ActorAddress, after milliseconds: Int64 = 0) {
         if let actor = self.id(of: address) { return self.send(.letter(letter), to: actor) }
-        guard let key = address.dataKey else { return self.note("can't write to \(address.type): its key is too long") }
+        guard let key = address.dataKey else { return self.note("cannot send to \(address.type): its key is too long") }
         self.effects.append(.write([.append(key, letter.encoded, milliseconds: milliseconds)]))
     }
 

@@ -10,7 +10,7 @@ extension TransientActors {
     /// Nodes normally learn of changes much sooner.
     private static var graceMilliseconds: Int64 { 1_000 }
     private static var endedLimit: Int { 4_096 }
-    private static var goneReason: String { "there is no such actor any more" }
+    private static var goneReason: String { "the actor no longer exists" }
 
     func isOwn(_ actor: TransientID) -> Bool { self.lane.homes.node(of: actor, self.types) == self.lane.homes.itself }
 
@@ -68,7 +68,7 @@ extension TransientActors {
             }
         }
         if case .letter(.spawn, _) = signal {
-            self.note("can't make a \(self.types[actor.type].name): \(reason)")
+            self.note("cannot spawn \(self.types[actor.type].name): \(reason)")
             self.remember(ended: actor)
         }
         self.turnAway(signal, from: actor, reason)
@@ -95,7 +95,7 @@ extension TransientActors {
 
     /// Stops waiting for an expected actor that has not arrived.
     mutating func giveUp(on actor: TransientID, _ resident: Resident) {
-        let reason = self.isOwn(actor) ? Self.goneReason : "it isn't on the node that its sender knows"
+        let reason = self.isOwn(actor) ? Self.goneReason : "the actor is not on the node that the sender expected"
         self.release(actor, resident)
         // An actor whose key this node owns restarts with its initial state.
         guard !self.isOwn(actor) || self.types[actor.type].placement == .anywhere else { return self.settle(actor) }
@@ -241,7 +241,7 @@ extension TransientActors {
             self.lane.setState(state, of: actor)
             self.namedTimers.removeAll(of: actor, at: self.moment.now)
         } catch {
-            self.note("can't restart \(self.types[actor.type].name): \(error.code.message)")
+            self.note("cannot restart \(self.types[actor.type].name): \(error.code.message)")
         }
     }
 }

@@ -43,7 +43,7 @@ extension TransientActors {
     /// The time for which the new node waits for a state, measured from the change or from the last state that arrived.
     package static var arrivalMilliseconds: Int64 { 1_500 }
     private static var formerHomesLimit: Int { 8 }
-    private static var movedReason: String { "it has moved to another node meanwhile" }
+    private static var movedReason: String { "the actor has moved to another node" }
 
     /// Applies a new key assignment after nodes have joined or left.
     mutating func move(to homes: TransientHomes) {
@@ -110,7 +110,7 @@ extension TransientActors {
         if case .judged? = resident?.hold { isJudged = true }
         guard let state = self.lane.state(of: actor), self.lane.homes.node(of: actor, self.types) != nil,
             self.isLeaving(actor), !isJudged
-        else { return self.end(actor, "another node has taken its key over") }
+        else { return self.end(actor, "another node has taken over its key") }
         self.lane.remove(actor)
         var luggage = Luggage(state: state)
         luggage.timers = self.namedTimers.removeAll(of: actor, at: self.moment.now)

@@ -35,7 +35,8 @@ extension TransientActors {
         self.waitingCount += 1
         if self.waitingCount * self.lane.setting.laneCount > Self.waitingLimit {
             news = .failure(
-                "overloaded: \(Self.waitingLimit) actors wait on this node; let fewer of them work at a time"
+                "overloaded: \(Self.waitingLimit) actors are waiting on this node; reduce the number that work "
+                    + "concurrently"
             )
         }
         switch wait {
@@ -122,7 +123,7 @@ extension TransientActors {
             switch outcome {
             case .done: .committed
             case .conflict, .missing: .conflict
-            case .full: .failure("can't write: a map or a queue has as many bytes as it may have; remove something")
+            case .full: .failure("cannot write: a map or a queue has reached its size limit; remove some entries")
             default: .failure(reason)
             }
         guard !self.wakeTask(ticket: ticket, with: news), let actor = self.tickets.removeValue(forKey: ticket),
@@ -158,7 +159,7 @@ extension TransientActors {
                 self.withdraw(
                     waiting,
                     of: actor,
-                    "no answer has come within \(limit): let the clause send one to its last argument"
+                    "no reply arrived within \(limit); make the receiving clause send a reply to its last argument"
                 )
                 continue
             }
@@ -205,8 +206,8 @@ extension TransientActors {
         else { return }
         if path.first == actor, waiting.number == question {
             let circle = (path + [actor]).map { self.address(of: $0).text }.joined(separator: " → ")
-            let advice = "let one of them take its answer as a message, without await"
-            self.withdraw(waiting, of: actor, "actors wait for each other in a circle: \(circle); \(advice)")
+            let advice = "have one of them receive its reply as a message instead of using await"
+            self.withdraw(waiting, of: actor, "deadlock: actors wait for each other in a cycle: \(circle); \(advice)")
         } else if !path.contains(actor), path.count < Signal.pathLimit {
             self.send(.probe(question: question, path: path + [actor]), to: receiver)
         }

@@ -31,7 +31,7 @@ extension DistributedJob {
 
     func launch(_ worker: WorkerID) {
         guard let manager = self.state.withLock({ $0.manager }) else {
-            preconditionFailure("workers are started when the sinks are prepared")
+            preconditionFailure("workers are started only after the sinks are prepared")
         }
         do {
             self.state.withLock { $0.launchedCount += 1 }
@@ -82,26 +82,30 @@ extension DistributedJob {
         if case .piece(let piece) = message { return self.keep(piece, from: worker) }
         let isRight = self.state.withLock { $0.take(message, from: worker) }
         switch message {
-        case .refused(let reason): self.drop(worker, because: "can't run the job: \(reason)", cause: .permanent)
+        case .refused(let reason): self.drop(worker, because: "cannot run the job: \(reason)", cause: .permanent)
         case .note(let text) where self.job.warnings?.accept(note: text) == true: break
         case .note(let text): self.ends.note("worker \(worker.place): \(text)")
         case .output(_, let result): self.complete(result, of: worker)
         default: break
         }
-        if !isRight { self.drop(worker, because: "reported what can't be", cause: .permanent) }
+        if !isRight { self.drop(worker, because: "sent an inconsistent report", cause: .permanent) }
         self.wakeup.signal()
     }
 
     /// Stores output that a worker cannot write itself.
     private func keep(_ piece: RelayedPiece, from worker: WorkerID) {
         guard let sink = piece.areDeadLetters ? self.deadLetters : self.output else {
-            return self.drop(worker, because: "sent dead letters that nobody wants", cause: .permanent)
+            return self.drop(
+                worker,
+                because: "sent dead letters, but the job has no dead letter sink",
+                cause: .permanent
+            )
         }
         do {
             guard try sink.take(piece), self.state.withLock({ $0.unseen.insert(sink.summary).inserted }) else { return }
-            self.ends.note("not all nodes see '\(sink.summary)': it lies on \(self.settings.place)")
+            self.ends.note("not all nodes can access '\(sink.summary)': it is stored on \(self.settings.place)")
         } catch {
-            self.drop(worker, because: "wrote what can't be kept: \(error)", cause: .permanent)
+            self.drop(worker, because: "sent output that cannot be stored: \(error)", cause: .permanent)
         }
     }
 
@@ -111,7 +115,7 @@ extension DistributedJob {
             try self.output.finish(result.parts)
             try self.deadLetters?.finish(result.deadLetterParts)
         } catch {
-            self.drop(worker, because: "wrote what can't be kept: \(error)", cause: .permanent)
+            self.drop(worker, because: "sent output that cannot be stored: \(error)", cause: .permanent)
         }
     }
 
@@ -153,7 +157,7 @@ extension DistributedJobState {
             self.keep(stored, of: attempt)
             self.step(input)
         case .lost(let output, let failure):
-            let message = "worker \(worker.place) can't send on what a map made: \(failure.message)"
+            let message = "worker \(worker.place) cannot send its map output: \(failure.message)"
             if self.coordinator.outputs(on: worker).contains(output) {
                 self.step(.outputLost(output, JobFailure(.transient, message: message)))
             }
@@ -184,8 +188,8 @@ extension DistributedJobState {
         self.step(.outputsFound(found.map(\.output), on: worker))
         let splitCount = self.coordinator.progress.finishedSplitCount - before.finishedSplitCount
         guard splitCount > 0 else { return }
-        let text = "worker \(worker.place) has what was made of \(splitCount) of \(before.splitCount) splits before"
-        self.deferred.append(.tell("\(text); they aren't read again"))
+        let text = "worker \(worker.place) has earlier output for \(splitCount) of \(before.splitCount) splits"
+        self.deferred.append(.tell("\(text); they are not read again"))
     }
 }
 

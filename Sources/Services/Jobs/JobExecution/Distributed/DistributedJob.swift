@@ -180,7 +180,7 @@ package final class DistributedJob: Sendable {
             guard self.settings.mayCommit() else {
                 self.state.withLock { $0.isReplaced = true }
                 let reason =
-                    "another run of the job has taken its place, or no majority of the cluster's voters answers"
+                    "another run has taken over the job, or a majority of the cluster's voters is not responding"
                 return self.step(.commitFailed(JobFailure(.permanent, message: reason)))
             }
             self.state.withLock { $0.removeOutputs() }

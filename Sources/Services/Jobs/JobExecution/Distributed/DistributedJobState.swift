@@ -201,14 +201,14 @@ struct DistributedJobState {
         guard !failure.places.isEmpty else {
             self.failures.append(failure)
             if self.coordinator.state == .restarting || self.coordinator.state == .running {
-                self.deferred.append(.tell("\(failure.message); its work starts again"))
+                self.deferred.append(.tell("\(failure.message); restarting its work"))
             }
             return
         }
         let places = failure.places.map(self.text).joined(separator: ", or ")
         let message =
-            "\(self.coordinator.configuration.lossLimit) worker processes were lost at the same place: \(places); the last one "
-            + "\(failure.message); look at the records there, or give the job more memory"
+            "\(self.coordinator.configuration.lossLimit) worker processes were lost on the same input: \(places); last "
+            + "failure: \(failure.message); inspect those records, or give the job more memory"
         self.failures.append(JobFailure(failure.cause, message: message))
     }
 
@@ -216,9 +216,9 @@ struct DistributedJobState {
         switch place {
         case .split(let id):
             guard let split = self.splits[id] else { return "split \(id.rawValue)" }
-            if let offset = self.offsets[id] { return "\(split.resource), in the records from byte \(offset) on" }
+            if let offset = self.offsets[id] { return "\(split.resource), in the records starting at byte \(offset)" }
             return split.end.map { "\(split.resource), bytes \(split.start) to \($0)" } ?? split.resource
-        case .subtask(let subtask): return "the reduce of subtask \(subtask.index)"
+        case .subtask(let subtask): return "reduce subtask \(subtask.index)"
         }
     }
 }

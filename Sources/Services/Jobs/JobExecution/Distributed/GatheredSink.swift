@@ -50,7 +50,7 @@ final class GatheredSink: Sink {
             parts[piece.token] = part
             switch part {
             case .finished:
-                throw ConnectorError(.internal, retry: .never, "a worker writes to a part that it has finished")
+                throw ConnectorError(.internal, retry: .never, "a worker wrote to a part that it had already finished")
             case .written(let writer):
                 try unsafe piece.bytes.withUnsafeBytes { bytes in
                     Result { () throws(ConnectorError) in try unsafe writer.write(bytes) }

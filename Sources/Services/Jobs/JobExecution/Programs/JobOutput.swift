@@ -106,7 +106,7 @@ package struct JobOutput: Sendable {
                     throw EnvironmentError(
                         "read '\(file.path)'",
                         reason: .other(code: 0),
-                        detail: "a line of it has more than \(Self.lineBytesLimit) bytes"
+                        detail: "a line is longer than \(Self.lineBytesLimit) bytes"
                     )
                 }
                 byteCount *= 4

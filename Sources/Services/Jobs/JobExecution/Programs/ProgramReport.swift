@@ -164,12 +164,12 @@ extension JobSnapshot {
         let progress = self.progress
         let restarts =
             progress.restartCount == 0
-            ? "" : ", subtasks began again \(progress.restartCount == 1 ? "once" : "\(progress.restartCount) times")"
+            ? "" : ", subtasks restarted \(progress.restartCount == 1 ? "once" : "\(progress.restartCount) times")"
         guard progress.finishedSplitCount == progress.splitCount, let last = progress.stages.last else {
             let percent = 100 * progress.finishedWeightBytes / max(1, progress.weightBytes)
             return "\(self.name) has read \(percent) % of its input\(restarts)"
         }
-        let subtasks = "\(last.finishedCount) of \(last.subtaskCount) last subtasks"
-        return "\(self.name) has read its input and ended \(subtasks)\(restarts)"
+        let subtasks = "\(last.finishedCount) of \(last.subtaskCount) subtasks of the last stage"
+        return "\(self.name) has read its input and finished \(subtasks)\(restarts)"
     }
 }

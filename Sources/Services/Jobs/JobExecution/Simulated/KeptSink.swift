@@ -59,7 +59,7 @@ package final class KeptSink: Sink {
             return state.byteCount > Self.bytesLimit
         }
         guard isTooMuch else { return }
-        let message = "can't keep more than \(Self.bytesLimit) bytes of output; simulate the job with less input"
+        let message = "cannot keep more than \(Self.bytesLimit) bytes of output; simulate the job with less input"
         throw ConnectorError(.user, retry: .never, message)
     }
 }

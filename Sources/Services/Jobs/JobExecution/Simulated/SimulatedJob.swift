@@ -155,7 +155,7 @@ package final class SimulatedJob {
         case .report:
             guard let message = worker.nextMessage() else { return }
             if case .ready = message { self.links.connect(worker.id) }
-            precondition(self.state.take(message, from: worker.id), "workers only report what can be")
+            precondition(self.state.take(message, from: worker.id), "a simulated worker sent an inconsistent report")
         case .step: worker.step(self.random.next(in: 0..<1 << 16))
         }
     }

@@ -71,7 +71,8 @@ struct FlowDiagnosis {
                 + (isJoin
                     ? "which joins such records with each other"
                     : "which treats such records as duplicates of each other")
-                + "; write :nil-key 'pass to let them pass unmatched, 'drop to drop them, or 'match if nil is a key"
+                + "; set :nil-key to 'pass to let them pass unmatched, 'drop to drop them, or 'match if nil is a valid "
+                + "key"
         }
         return texts.isEmpty ? nil : texts.joined(separator: "; ")
     }

@@ -256,15 +256,16 @@ final class OutboxDelivery: Sendable {
             throw ConnectorError(
                 .external,
                 retry: .never,
-                "can't tell whether checkpoint \(checkpoint) was delivered: the output topic's marker is gone (brokers "
-                    + "forget the offsets of idle groups), or it is another cluster; --allow-duplicates delivers it anyway"
+                "cannot determine whether checkpoint \(checkpoint) was delivered: the output topic's marker is gone "
+                    + "(brokers discard the offsets of idle groups), or this is a different cluster; pass "
+                    + "--allow-duplicates to deliver it anyway"
             )
         case .markerAbove(let marker):
             throw ConnectorError(
                 .external,
                 retry: .never,
-                "can't deliver checkpoint \(checkpoint): checkpoint \(marker) was delivered before it, so that this run goes "
-                    + "on from a past whose output exists already; --allow-duplicates delivers it anyway"
+                "cannot deliver checkpoint \(checkpoint): checkpoint \(marker) has already been delivered, so this run "
+                    + "would repeat existing output; pass --allow-duplicates to deliver it anyway"
             )
         }
     }

@@ -80,7 +80,8 @@ struct StreamDeliveries {
         guard let store = self.job.options.store, let directory = self.job.options.stateDirectory else {
             guard base.wantsExactlyOnce == true else { return sink }
             let message =
-                "\(base.summary) can't be written exactly once without checkpoints: say where with --state DIR"
+                "\(base.summary) cannot be written exactly once without checkpoints: set a checkpoint directory with "
+                + "--state DIR"
             throw ConnectorError(.user, retry: .never, message)
         }
         let lineage: String
@@ -133,16 +134,17 @@ struct StreamDeliveries {
             throw ConnectorError(
                 .user,
                 retry: .never,
-                "can't go on from \(place): the output of checkpoint \(delivered) is delivered already and would come "
-                    + "again; restore that checkpoint, or say --allow-duplicates"
+                "cannot resume from \(place): the output of checkpoint \(delivered) has already been delivered and "
+                    + "would be duplicated; restore that checkpoint, or pass --allow-duplicates"
             )
         }
         if let recorded, marker == nil {
             throw ConnectorError(
                 .external,
                 retry: .never,
-                "checkpoint \(recorded) was delivered, and the sink's marker of it is gone: brokers forget the offsets "
-                    + "of idle groups, or it is another cluster or store; --allow-duplicates continues without it"
+                "checkpoint \(recorded) was delivered, but the sink's marker for it is gone: brokers discard the "
+                    + "offsets of idle groups, or this is a different cluster or store; pass --allow-duplicates to "
+                    + "continue without it"
             )
         }
     }
@@ -172,10 +174,10 @@ struct StreamDeliveries {
 
     /// The reason why output cannot be stored or a delivery is being retried, if any.
     var hindrance: String? {
-        if let full = self.disk.hindrance { return "results wait for space on disk: \(full)" }
+        if let full = self.disk.hindrance { return "output is waiting for disk space: \(full)" }
         let delivery = self.deliveries.first { self.underWay[$0.sink] != nil && $0.failure != nil }
         return delivery.flatMap { delivery in
-            delivery.failure.map { "delivering to \(delivery.sink.rawValue) again: \($0.message)" }
+            delivery.failure.map { "retrying delivery to \(delivery.sink.rawValue): \($0.message)" }
         }
     }
 
@@ -236,7 +238,7 @@ struct StreamDeliveries {
         while self.deliveries.contains(where: \.isBusy), self.job.now < end {
             self.job.wakeup.wait(milliseconds: Self.lookMilliseconds)
         }
-        for span in self.spans.values { span.end(failure: "the stream failed meanwhile") }
+        for span in self.spans.values { span.end(failure: "the stream failed during the delivery") }
         self.spans = [:]
     }
 

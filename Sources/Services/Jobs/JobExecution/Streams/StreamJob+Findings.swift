@@ -49,17 +49,19 @@ extension StreamJob {
         }
         let advice =
             self.stream.plan.definition.timeExpression.map { expression in
-                "; write :time (lambda (\(expression.parameter)) \(unit.milliseconds(of: expression.body)))"
+                "; set :time (lambda (\(expression.parameter)) \(unit.milliseconds(of: expression.body)))"
             } ?? ""
-        return "event times seem to be in \(unit.name), and milliseconds since 1970 are expected: \(time) is "
-            + "\(Timestamp.text(unit.milliseconds(of: time))) in \(unit.name), and \(Timestamp.text(time)) as it is\(advice)"
+        return "event times seem to be in \(unit.name), but milliseconds since 1970 are expected: \(time) is "
+            + "\(Timestamp.text(unit.milliseconds(of: time))) in \(unit.name), and \(Timestamp.text(time)) in "
+            + "milliseconds\(advice)"
     }
 
     private func futureText(_ findings: TimeFindings) -> String? {
         guard let record = findings.future else { return nil }
-        return "the record at \(record.place.resource), offset \(record.place.offset), is of "
-            + "\(Timestamp.text(record.time)), which is further ahead of the clock than :future-limit says: such records don't move event time, and their "
-            + "windows give results when that time has come, or at the end of the input"
+        return "the record at \(record.place.resource), offset \(record.place.offset), has the time "
+            + "\(Timestamp.text(record.time)), which is further ahead of the clock than :future-limit allows: such "
+            + "records do not advance event time, and their windows emit results when that time is reached or the "
+            + "input ends"
     }
 
     /// A description of the record that advanced event time the most, if any records were late.
@@ -69,7 +71,8 @@ extension StreamJob {
                 left.record.time - left.from < right.record.time - right.from
             })
         else { return nil }
-        return "time moved furthest from \(Timestamp.text(leap.from)) to \(Timestamp.text(leap.record.time)), "
-            + "by the record at \(leap.record.place.resource), offset \(leap.record.place.offset)"
+        return "the largest jump in event time was from \(Timestamp.text(leap.from)) to "
+            + "\(Timestamp.text(leap.record.time)), caused by the record at \(leap.record.place.resource), offset "
+            + "\(leap.record.place.offset)"
     }
 }

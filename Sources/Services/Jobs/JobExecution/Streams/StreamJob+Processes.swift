@@ -71,7 +71,7 @@ extension StreamJob {
             // If there was an earlier failure, it is the reason why the workers ended.
             if state.failure == nil { state.hasLostWorker = true }
         }
-        let advice = self.canBeginAgain ? "" : "; with --state DIR it would go on from its newest checkpoint"
+        let advice = self.canBeginAgain ? "" : "; with --state DIR the stream would resume from its newest checkpoint"
         self.fail(JobFailure(.transient, message: reason + advice))
     }
 

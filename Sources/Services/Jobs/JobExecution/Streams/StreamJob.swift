@@ -223,7 +223,7 @@ extension StreamJob: StreamReport {
     package func cancelled(_ subtask: StreamSubtaskID) {
         self.state.withLock { state in
             state.ended += 1
-            state.spans.end(subtask, failure: "it was cancelled")
+            state.spans.end(subtask, failure: "the subtask was cancelled")
         }
         self.wakeup.signal()
     }

@@ -46,7 +46,8 @@ struct StreamRecovery {
                     recovery.problem = ConnectorError(
                         .user,
                         retry: .never,
-                        "another run is using the state directory '\(directory)'; wait for its end, or choose another --state"
+                        "another run is using the state directory '\(directory)'; wait for it to end, or choose "
+                            + "another --state"
                     )
                     return recovery
                 }
@@ -62,8 +63,8 @@ struct StreamRecovery {
                 recovery.problem = ConnectorError(
                     .user,
                     retry: .never,
-                    "the state directory holds checkpoint \(newest) of an earlier run of this job; "
-                        + "go on from it with --resume, or choose another directory with --state"
+                    "the state directory holds checkpoint \(newest) of an earlier run of this job; resume from it with "
+                        + "--resume, or choose another directory with --state"
                 )
             }
             recovery.begin(job)
@@ -113,7 +114,7 @@ struct StreamRecovery {
                 self.changedDefinitions = Self.changedDefinitions(manifest, job, lost: lost)
                 for split in manifest.splits { self.splits[split.name] = split }
                 if !damages.isEmpty {
-                    self.note = "went on from checkpoint \(number): \(damages.joined(separator: "; "))"
+                    self.note = "resumed from checkpoint \(number): \(damages.joined(separator: "; "))"
                 }
                 return
             } catch {
@@ -166,18 +167,19 @@ struct StreamRecovery {
         let known = (0..<stream.stageCount).map { stream.channelsID(before: $0) }
         if manifest.parallelism != stream.parallelism {
             reason =
-                "restores at its own parallelism, \(manifest.parallelism), and not at \(stream.parallelism): go on with "
-                + "--parallelism \(manifest.parallelism)"
+                "can only be restored at its own parallelism, \(manifest.parallelism), not at \(stream.parallelism): "
+                + "resume with --parallelism \(manifest.parallelism)"
         } else if !job.options.allowsDrop, let lost = channels.subtracting(known).sorted().first {
             reason =
-                "holds records on their way to a stage that the program doesn't have any more "
-                + "(\(lost.dropFirst(CompiledStream.channelsPrefix.count))): undo the change, or drop them with 'weir run --allow-drop'"
+                "holds records for a stage that the program no longer has "
+                + "(\(lost.dropFirst(CompiledStream.channelsPrefix.count))): undo the change, or drop them with "
+                + "'weir run --allow-drop'"
         } else {
             return nil
         }
         let message =
-            "checkpoint \(manifest.number) didn't wait for what was on its way between stages (it is unaligned), so that it "
-            + "\(reason); a stream that is stopped with SIGTERM leaves a savepoint, which may be changed and rescaled"
+            "checkpoint \(manifest.number) is unaligned (it includes records in flight between stages) and \(reason); "
+            + "stopping a stream with SIGTERM writes a savepoint, which allows changes and rescaling"
         return ConnectorError(.user, retry: .never, message)
     }
 
@@ -192,13 +194,13 @@ struct StreamRecovery {
         let lost = Self.lostOperators(manifest, job)
         guard !lost.isEmpty, !job.options.allowsDrop else { return nil }
         let now = job.stream.operatorShapes
-        let list = lost.map { "\($0) was (\(manifest.operators[$0] ?? "")), is (\(now[$0] ?? "gone"))" }
+        let list = lost.map { "\($0) was (\(manifest.operators[$0] ?? "")), is now (\(now[$0] ?? "gone"))" }
             .joined(separator: "; ")
         return ConnectorError(
             .user,
             retry: .never,
-            "the program changed what its state means: \(list); undo the change, begin anew without what is stored, or drop "
-                + "that state with 'weir run --allow-drop'"
+            "the program is incompatible with its stored state: \(list); undo the change, start again without the "
+                + "stored state, or drop that state with 'weir run --allow-drop'"
         )
     }
 }

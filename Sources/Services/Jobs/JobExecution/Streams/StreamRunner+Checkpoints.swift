@@ -53,9 +53,9 @@ extension StreamRunner {
         self.writer?.remove(number)
         self.job.state.withLock { state in
             state.figures.abandonedCheckpoints += 1
-            state.spans.end(checkpoint: number, failure: "it was given up: \(reason.rawValue)")
+            state.spans.end(checkpoint: number, failure: "the checkpoint was abandoned: \(reason.rawValue)")
             guard reason == .timeout else { return }
-            let problem = "checkpoint \(number) wasn't complete in time (--checkpoint-timeout)"
+            let problem = "checkpoint \(number) did not complete in time (--checkpoint-timeout)"
             state.figures.checkpointProblem = problem
             state.checkpointProblem = problem
         }
@@ -64,11 +64,11 @@ extension StreamRunner {
     /// Fails a stream whose final checkpoint keeps failing, because the store may be gone permanently and the stop must
     /// not hang.
     private func failStop() {
-        let problem = self.job.state.withLock { $0.checkpointProblem } ?? "it can't be written"
+        let problem = self.job.state.withLock { $0.checkpointProblem } ?? "it cannot be written"
         let seconds = CheckpointCoordinator.stopPatience / 1_000
         let message =
-            "can't stop behind a last checkpoint, which was tried for \(seconds) s: \(problem); what came behind the newest complete "
-            + "one is done again with --resume"
+            "the final checkpoint did not complete within \(seconds) s: \(problem); --resume will reprocess the input "
+            + "after the newest complete checkpoint"
         self.job.fail(JobFailure(ConnectorError(.external, retry: .never, message)))
     }
 

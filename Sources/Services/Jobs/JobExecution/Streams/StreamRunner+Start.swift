@@ -60,7 +60,7 @@ extension StreamRunner {
             if stoppedAt == nil, self.job.state.withLock({ $0.isStopping }) { stoppedAt = self.job.now }
             if outcome.result == nil { self.showStart() }
         }
-        throw ConnectorError(.external, retry: .never, "the stream was stopped while it waited for \(place)")
+        throw ConnectorError(.external, retry: .never, "the stream was stopped while it was waiting for \(place)")
     }
 
     private func showStart() {
@@ -72,7 +72,7 @@ extension StreamRunner {
     func noteFailedStart(_ error: ConnectorError) {
         self.job.state.withLock { state in
             guard !state.isStopping else {
-                state.figures.note = "it was stopped before it began to read"
+                state.figures.note = "the stream was stopped before it started to read"
                 state.phase = .cancelled
                 return
             }

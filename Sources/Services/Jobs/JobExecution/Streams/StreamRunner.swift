@@ -131,12 +131,12 @@ struct StreamRunner {
     /// Throws an error, unless duplicates are allowed, because the output of a later checkpoint would be written again.
     func refuseRepetition(of newest: Int64, from number: Int64) throws(ConnectorError) {
         guard !self.job.options.allowsDuplicates else { return }
-        let what = newest == .max ? "the output of the end" : "the output of checkpoint \(newest)"
+        let what = newest == .max ? "the final output" : "the output of checkpoint \(newest)"
         throw ConnectorError(
             .user,
             retry: .never,
-            "can't go on from checkpoint \(number): \(what) is there already and would come again; restore that checkpoint, "
-                + "or say --allow-duplicates\(self.recovery.note.map { " (\($0))" } ?? "")"
+            "cannot resume from checkpoint \(number): \(what) already exists and would be duplicated; restore that "
+                + "checkpoint, or pass --allow-duplicates\(self.recovery.note.map { " (\($0))" } ?? "")"
         )
     }
 
@@ -163,9 +163,9 @@ struct StreamRunner {
             found.allSatisfy({ self.recovery.splits[$0.name] == nil })
         else { return }
         let note =
-            "nothing that the checkpoint has read of is there under its name, such as "
-            + "'\(self.job.endpoints.sources.title(ofSplit: known))': all input was read as new; "
-            + "name it as before to go on where it was read to"
+            "none of the inputs that the checkpoint recorded, such as "
+            + "'\(self.job.endpoints.sources.title(ofSplit: known))', was found under the same name, so all input "
+            + "was read as new; use the earlier names to resume from the recorded positions"
         self.job.state.withLock { $0.figures.note = $0.figures.note ?? note }
     }
 
@@ -309,8 +309,8 @@ struct StreamRunner {
         guard isStopping else { return self.isIdle(now) && upstream == .stop }
         if upstream == .timedOut {
             self.job.options.warn(
-                "it has not caught up \(UpstreamDrain.catchUpLimit / 1_000) s after the end of the jobs that feed it, "
-                    + "and is drained without the rest of their output"
+                "the stream has not caught up \(UpstreamDrain.catchUpLimit / 1_000) s after the jobs that feed it "
+                    + "ended, and is drained without the rest of their output"
             )
         }
         return upstream != .wait
@@ -337,8 +337,8 @@ struct StreamRunner {
         let seconds = SilenceWatch.answerLimit / 1_000
         let reason = self.job.counters.warning.map { " (\($0))" } ?? ""
         let message =
-            "can't tell whether anything is left to read, which --until-idle asks for: the source gave no answer for "
-            + "\(seconds) s\(reason); see that it can be reached and run the job again"
+            "cannot determine for --until-idle whether any input is left: the source did not respond for \(seconds) "
+            + "s\(reason); make sure that it is reachable and run the job again"
         return ConnectorError(.external, retry: .never, message)
     }
 

@@ -72,8 +72,10 @@ struct StreamSpans {
 
     /// Ends the stream's span and all that are still open.
     mutating func end(_ summary: JobSummary) {
-        for subtask in self.subtasks.keys { self.end(subtask, failure: "the stream ended before it") }
-        for number in self.checkpoints.keys { self.end(checkpoint: number, failure: "the stream ended before it") }
+        for subtask in self.subtasks.keys { self.end(subtask, failure: "the stream ended before the subtask") }
+        for number in self.checkpoints.keys {
+            self.end(checkpoint: number, failure: "the stream ended before the checkpoint")
+        }
         self.stream?.end(summary)
         self.stream = nil
     }

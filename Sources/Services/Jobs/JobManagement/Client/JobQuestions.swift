@@ -59,7 +59,7 @@ struct JobQuestions: Sendable {
             case let question: self.keeper.answer(question, give)
             }
         } catch {
-            give(.problem("it can't be read: \(error)"))
+            give(.problem("the request cannot be decoded: \(error)"))
         }
     }
 

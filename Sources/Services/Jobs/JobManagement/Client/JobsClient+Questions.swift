@@ -69,10 +69,10 @@ extension JobsClient {
             case .names(let paths): return paths
             case .working: await self.node.waitForChange(of: JobCatalog.group, milliseconds: Self.questionMilliseconds)
             case .problem(let reason): throw .node(reason)
-            default: throw .node("the answer is another's")
+            default: throw .node("the node sent an unexpected response")
             }
         }
-        throw .node("this node is being stopped")
+        throw .node("this node is stopping")
     }
 
     /// The timeout of each save request, to which the node normally responds immediately.

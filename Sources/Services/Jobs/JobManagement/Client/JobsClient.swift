@@ -84,7 +84,7 @@ package struct JobsClient: Sendable {
     private func jobs(_ query: [UInt8]) async throws(ClusterError) -> [JobCatalog.Job] {
         let answer = try await self.node.call(.query(query), group: JobCatalog.group)
         guard let jobs = JobCatalog.jobs(from: answer) else {
-            throw .node("can't read the answer: nodes of different versions are at work")
+            throw .node("cannot decode the response: the nodes run different versions")
         }
         return jobs
     }

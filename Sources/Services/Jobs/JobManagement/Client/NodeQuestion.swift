@@ -181,15 +181,15 @@ enum NodeQuestion: Hashable {
             let directory = try reader.readText()
             let byteCount = try reader.readOptional { reader throws(MessageError) in try reader.read(Int64.self) }
             guard let place = JobOutput.Place(try reader.readText()) else {
-                throw .invalid("a place in a job's output", offset: reader.position)
+                throw .invalid("a position in a job's output", offset: reader.position)
             }
             self = .results(directory, holding: byteCount, from: place)
         case .trace:
             guard let id = TraceContext.TraceID(high: try reader.read(), low: try reader.read()) else {
-                throw .invalid("a trace's id", offset: 1)
+                throw .invalid("a trace ID", offset: 1)
             }
             self = .trace(id)
-        case nil: throw .invalid("the kind of question", offset: 0)
+        case nil: throw .invalid("the kind of request", offset: 0)
         }
         try reader.end()
     }
@@ -311,7 +311,7 @@ enum NodeReply: Hashable {
         case .notManaged: self = .notManaged
         case .missing: self = .missing
         case .problem: self = .problem(try reader.readText())
-        case nil: throw .invalid("the kind of answer", offset: 0)
+        case nil: throw .invalid("the kind of reply", offset: 0)
         }
         try reader.end()
     }

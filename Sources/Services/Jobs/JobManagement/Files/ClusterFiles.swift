@@ -93,8 +93,8 @@ struct ClusterFiles: SpreadSource {
         let contents = try self.settleSites(of: &input, listing)
         if let divided = input.dividedOutput {
             throw Self.problem(
-                "nodes \(divided.nodes.list) have results of different runs in '\(divided.directory)'; remove those that are old, or "
-                    + "choose nodes with --on"
+                "nodes \(divided.nodes.list) have results of different runs in '\(divided.directory)'; remove the old "
+                    + "results, or choose nodes with --on"
             )
         }
         try self.place(input, listing, contents)
@@ -111,7 +111,8 @@ struct ClusterFiles: SpreadSource {
         let blind = nodes.filter { node in up.contains(node) && !input.sites.contains { $0.contains(node) } }
         if !blind.isEmpty, !input.splits.isEmpty {
             note(
-                "no worker runs on node\(blind.count == 1 ? "" : "s") \(blind.list): '\(self.summary)' can't be seen there"
+                "no worker runs on node\(blind.count == 1 ? "" : "s") \(blind.list): '\(self.summary)' is not visible "
+                    + "there"
             )
         }
         return input.splits
@@ -163,7 +164,7 @@ struct ClusterFiles: SpreadSource {
         let others = nodes.filter { $0 != own }
         if !others.isEmpty { seeing.formUnion(self.survey.sharing(directory, among: others)) }
         guard !seeing.isEmpty else {
-            throw Self.problem("none of the nodes that may run the job sees '\(directory)', which lies on node \(own)")
+            throw Self.problem("none of the nodes that may run the job can see '\(directory)', which is on node \(own)")
         }
         return UnitedFiles.List(nodes: seeing, splits: splits)
     }
@@ -226,7 +227,7 @@ struct ClusterFiles: SpreadSource {
     ) throws(ConnectorError) -> Value {
         switch result {
         case .success(let value): return value
-        case .failure(let blindness): throw Self.problem("node \(node) says: \(blindness.reason)")
+        case .failure(let blindness): throw Self.problem("node \(node) reports: \(blindness.reason)")
         }
     }
 
@@ -236,12 +237,15 @@ struct ClusterFiles: SpreadSource {
     private func report(_ nodes: [ReplicaID], noting note: (String) -> Void) throws(ConnectorError) {
         let up = self.workers.candidates
         if let silent = nodes.first(where: { up.contains($0) }) { throw self.isSilent(silent) }
-        if !nodes.isEmpty { note("what only node \(nodes.list) has isn't read: it went away before it had said that") }
+        if !nodes.isEmpty {
+            note("files that only node \(nodes.list) has are not read: it went down before it had listed them")
+        }
     }
 
     private func isSilent(_ node: ReplicaID) -> ConnectorError {
         let message =
-            "node \(node) is up and doesn't say which files it has of '\(self.summary)'; submit the job again, or remove the node"
+            "node \(node) is up but did not list its files for '\(self.summary)'; submit the job again, or remove the "
+            + "node"
         return ConnectorError(.external, retry: .never, message)
     }
 
@@ -278,14 +282,16 @@ struct ClusterFiles: SpreadSource {
             tries += 1
             if tries <= Self.lookTries { continue }
             let index = zip(contents, other.value).enumerated().first { $1.0 != $1.1 }?.offset ?? 0
-            throw Self.isAmbiguous("node \(other.key) has another '\(splits[index].resource)' than node \(reference)")
+            throw Self.isAmbiguous(
+                "'\(splits[index].resource)' differs between node \(other.key) and node \(reference)"
+            )
         }
     }
 
     private static func isAmbiguous(_ what: String) -> ConnectorError {
         self.problem(
-            "nodes have different files under one path, and nobody can tell which is meant: \(what); give them different names, or "
-                + "choose nodes with --on"
+            "nodes have different files under the same path, so the input is ambiguous: \(what); give the files "
+                + "different names, or choose nodes with --on"
         )
     }
 
@@ -298,8 +304,8 @@ struct ClusterFiles: SpreadSource {
             else { continue }
             guard let other = locality.blind.min(by: { $0.key < $1.key }) else { continue }
             // The first part of the reason names the file.
-            let what = other.value.split(separator: ":").first ?? "can't read one"
-            throw Self.isAmbiguous("node \(other.key) \(what) as others list it")
+            let what = other.value.split(separator: ":").first ?? "cannot read a file"
+            throw Self.isAmbiguous("node \(other.key) \(what) as other nodes listed it")
         }
     }
 
@@ -348,9 +354,9 @@ struct ClusterFiles: SpreadSource {
         let advice =
             shortage.isOfWorkers
             ? "submit it with --workers \(shortage.neededCount) or more"
-            : "give it :partitions \(shortage.neededCount) or more"
+            : "set :partitions to \(shortage.neededCount) or more"
         throw Self.problem(
-            "'\(self.summary)' lies on several nodes, and the job has too few readers to see all; \(advice)"
+            "'\(self.summary)' is spread over several nodes, and the job has too few readers to cover them; \(advice)"
         )
     }
 }

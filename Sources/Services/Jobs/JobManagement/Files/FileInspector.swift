@@ -155,15 +155,15 @@ struct SpreadInspection {
         for node in nodes {
             switch self.survey.inspect(order, on: node, isCancelled: isCancelled) {
             case .bytes(let bytes): if let evidence = TableEvidence(bytes: bytes) { return evidence }
-            case .unseen(let reason): throw ConnectorError(.user, retry: .never, "node \(node) says: \(reason)")
+            case .unseen(let reason): throw ConnectorError(.user, retry: .never, "node \(node) reports: \(reason)")
             case .problem: hasOldNode = true
             default: if isCancelled() { throw TableScan.cancellation }
             }
         }
         if hasOldNode { return nil }
         let message =
-            "can't infer the types of '\(self.input.summary)': node \(nodes.list) has some of its files and does not reply; "
-            + "submit the job again"
+            "cannot infer the types of '\(self.input.summary)': node \(nodes.list) has some of its files and does not "
+            + "reply; submit the job again"
         throw ConnectorError(.external, retry: .never, message)
     }
 }

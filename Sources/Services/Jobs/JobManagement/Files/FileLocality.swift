@@ -35,7 +35,7 @@ enum InputVisibility: Hashable, Sendable {
         case Tag.seen: self = .seen
         case Tag.unseen: self = .unseen(try reader.readText())
         case Tag.unreadable: self = .unreadable(try reader.readText())
-        default: throw .invalid("what a node sees", offset: reader.position - 1)
+        default: throw .invalid("the visibility of an input", offset: reader.position - 1)
         }
     }
 }
@@ -56,7 +56,7 @@ struct FileLocality: Hashable, Sendable {
             switch reply {
             case .contents(let contents): self.seeing[node] = contents
             case .unseen(let reason), .problem(let reason): self.blind[node] = reason
-            default: self.blind[node] = "its answer is another's"
+            default: self.blind[node] = "it sent an unexpected response"
             }
         }
     }
@@ -76,7 +76,7 @@ struct FileLocality: Hashable, Sendable {
         for (node, found) in self.seeing
         where found.count != contents.count || zip(found, contents).contains(where: { $1 != nil && $0 != $1 }) {
             self.seeing[node] = nil
-            self.blind[node] = "it has others"
+            self.blind[node] = "it has different files under the same paths"
         }
     }
 
@@ -145,7 +145,7 @@ package struct InputLocality: Sendable {
     var problem: String? {
         for locality in self.locality {
             for (node, visibility) in locality.sorted(by: { $0.key < $1.key }) {
-                if case .unreadable(let reason) = visibility { return "node \(node) says: \(reason)" }
+                if case .unreadable(let reason) = visibility { return "node \(node) reports: \(reason)" }
             }
         }
         return self.locality.lazy.compactMap { self.reasonForNothing($0) }.first
@@ -176,7 +176,8 @@ package struct InputLocality: Sendable {
             if let reason = self.reasonForNothing(locality) {
                 let isRelative = input.patterns.contains { !$0.hasPrefix("/") }
                 let advice =
-                    isRelative ? "; a path without / at its beginning counts from where each node was started" : ""
+                    isRelative
+                    ? "; a relative path is resolved against the directory in which each node was started" : ""
                 return ["no node sees the input: \(reason)\(advice)"]
             }
             var remarks: [String] = []
@@ -185,12 +186,12 @@ package struct InputLocality: Sendable {
                 switch visibility {
                 case .seen: continue
                 case .unseen: blind.append(node)
-                case .unreadable(let reason): remarks.append("node \(node) says: \(reason)")
+                case .unreadable(let reason): remarks.append("node \(node) reports: \(reason)")
                 }
             }
             if !blind.isEmpty {
-                let who = blind.count == 1 ? "node \(blind[0]) doesn't" : "nodes \(blind.list) don't"
-                remarks.append("\(who) see '\(input.summary)'; others read it")
+                let who = blind.count == 1 ? "node \(blind[0]) does not" : "nodes \(blind.list) do not"
+                remarks.append("\(who) see '\(input.summary)'; other nodes will read it")
             }
             return remarks
         }

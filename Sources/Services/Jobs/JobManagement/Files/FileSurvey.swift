@@ -90,7 +90,7 @@ package struct FileSurvey: Sendable {
             for node in nodes {
                 own.ask(question, of: node, .jobs, milliseconds: milliseconds) { result in
                     guard let bytes = try? result.get() else { return }
-                    let reply = (try? NodeReply(bytes)) ?? .problem("its answer is another's")
+                    let reply = (try? NodeReply(bytes)) ?? .problem("it sent an unexpected response")
                     guard reply != .working else { return answers.workingAt.withLock { $0[node] = self.clock.now } }
                     answers.replies.withLock { $0[node] = reply }
                     answers.wakeup.signal()
@@ -127,7 +127,7 @@ package struct FileSurvey: Sendable {
             switch reply {
             case .splits(_, _, let digest): .success(digest)
             case .unseen(let reason), .problem(let reason): .failure(FileBlindness(reason: reason))
-            default: .failure(FileBlindness(reason: "its answer is another's"))
+            default: .failure(FileBlindness(reason: "it sent an unexpected response"))
             }
         }
     }
@@ -228,7 +228,7 @@ package struct FileSurvey: Sendable {
             switch answer.flatMap({ try? NodeReply($0) }) {
             case .page(let lines, let next):
                 if let next = JobOutput.Place(next) { return .page(JobOutput.Page(lines: lines, next: next)) }
-            case .unseen(let reason): results = .missing("node \(target) says: \(reason)")
+            case .unseen(let reason): results = .missing("node \(target) reports: \(reason)")
             default: continue
             }
         }

@@ -89,7 +89,9 @@ final class FileViewer: Sendable {
 
     /// Checks in the background whether this node can see a directory.
     func find(directory: String, _ give: @escaping @Sendable (NodeReply) -> Void) {
-        self.looker.post { give((try? LocalDisk().list(directory)) == nil ? .unseen("there is none") : .done) }
+        self.looker.post {
+            give((try? LocalDisk().list(directory)) == nil ? .unseen("the directory does not exist") : .done)
+        }
     }
 
     /// Checks whether this node can read splits that another node has listed, and replies with their fingerprints.
@@ -139,7 +141,7 @@ final class FileViewer: Sendable {
             do throws(EnvironmentError) {
                 let output = JobOutput(directory: directory)
                 if let byteCount, !output.holds(bytes: byteCount) {
-                    return give(.unseen("'\(directory)' has nothing of the job, or not any more"))
+                    return give(.unseen("'\(directory)' does not contain the job's output, or no longer does"))
                 }
                 let page = try output.page(from: place)
                 give(.page(page.lines, next: page.next.text))

@@ -25,7 +25,7 @@ struct PeerDisk: ReadOnlyDisk {
         var replies: [Int: NodeReply] = [:]
         var problem = ""
         for _ in 0..<Self.tries where replies.count < questions.count {
-            guard self.isWanted() else { throw self.failure(attempt, .other(code: 0), "this node is being stopped") }
+            guard self.isWanted() else { throw self.failure(attempt, .other(code: 0), "this node is stopping") }
             let open = questions.indices.filter { replies[$0] == nil }
             let requests = open.map { questions[$0].bytes }
             let answers = self.node.askAndWait(requests, of: self.peer, .jobs, milliseconds: Self.timeout)
@@ -58,20 +58,20 @@ struct PeerDisk: ReadOnlyDisk {
 
     func openFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
         guard case .size(let size) = try self.ask(.size(path), "open '\(path)'") else {
-            throw self.failure("open '\(path)'", .other(code: 0), "it answered something else")
+            throw self.failure("open '\(path)'", .other(code: 0), "the node sent an unexpected response")
         }
         return PeerFile(disk: self, path: path, size: size)
     }
 
     func list(_ directory: String) throws(EnvironmentError) -> [String] {
         guard case .names(let names) = try self.ask(.list(directory), "list '\(directory)'") else {
-            throw self.failure("list '\(directory)'", .other(code: 0), "it answered something else")
+            throw self.failure("list '\(directory)'", .other(code: 0), "the node sent an unexpected response")
         }
         return names
     }
 
     func refusal(_ attempt: String) -> EnvironmentError {
-        self.failure(attempt, .notPermitted, "files of other nodes are only read")
+        self.failure(attempt, .notPermitted, "files on other nodes are read-only")
     }
 }
 
@@ -103,7 +103,7 @@ private final class PeerFile: ReadOnlyFile {
             }
             for (part, reply) in zip(group, try self.disk.ask(questions, "read '\(self.path)'")) {
                 guard case .bytes(let bytes) = reply, bytes.count <= part.count else {
-                    let detail = "the answer is another's"
+                    let detail = "the node sent an unexpected response"
                     throw EnvironmentError("read '\(self.path)'", reason: .other(code: 0), detail: detail)
                 }
                 unsafe bytes.withUnsafeBytes { source in

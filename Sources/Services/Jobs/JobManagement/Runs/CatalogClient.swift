@@ -75,7 +75,7 @@ package struct CatalogClient {
     private static func reason(ofTakingOver last: ReplicaID?, by manager: ReplicaID) -> String {
         if last == JobCatalog.resumed { return "the job that was to replace it did not start" }
         guard let last, last != JobCatalog.nobody else { return "the node that managed it was stopped" }
-        return "node \(last.node), which managed it, was \(last.node == manager.node ? "started again" : "lost")"
+        return "node \(last.node), which managed it, was \(last.node == manager.node ? "restarted" : "lost")"
     }
 
     /// Records in the log why the job restarts, without waiting, because the reason is only informational.

@@ -241,7 +241,7 @@ package final class JobManager: NodeService {
                 self.wakeup.signal()
             }
         } catch {
-            self.node.note("can't begin job \(job.id): \(error)")
+            self.node.note("cannot start job \(job.id): \(error)")
         }
     }
 
@@ -294,7 +294,7 @@ package final class JobManager: NodeService {
             (state.scheduler.ledCatalog?.jobs ?? [], state.runs.sorted { $0.key < $1.key })
         }
         metrics.add(jobs, runs.map { ($0.key, $0.value.progress) })
-        metrics.add("workers", "Worker processes that run here.", .gauge, [("", self.workers.runningCount)])
+        metrics.add("workers", "Worker processes running on this node.", .gauge, [("", self.workers.runningCount)])
     }
 
     package func asked(
