@@ -2,21 +2,21 @@ internal import ActorsCore
 internal import DataCore
 internal import Engine
 
-/// What happened in a simulation, for people: who got which message, and what came of it.
+/// A human-readable trace of a simulation, which shows who received each message and what the result was.
 package struct ActorStory: Sendable {
     package struct Event: Hashable, Sendable {
         package let text: String
 
-        /// What else happened at the same moment.
+        /// The other things that happened in the same step.
         package let details: [String]
     }
 
-    /// An actor has used up a message.
+    /// A turn in which an actor consumed a message.
     struct Turn {
         let mailbox: DataKey
         let letter: QueueItem
 
-        /// The actor's before; nil where it wasn't there, and begins with nothing that is known.
+        /// The actor's state before the turn, or nil if the actor did not exist and its initial state is unknown.
         let state: [UInt8]?
         let host: Int
         let lines: [ActorStep.Line]
@@ -25,7 +25,7 @@ package struct ActorStory: Sendable {
     package private(set) var events: [Event] = []
     private let hostCount: Int
 
-    /// Who has made an entry of the log, and so has sent what it put into mailboxes.
+    /// The author of each log entry, who is also the sender of the messages that the entry added to mailboxes.
     private var authors: [UInt64: String] = [:]
 
     init(hostCount: Int) {
@@ -36,19 +36,19 @@ package struct ActorStory: Sendable {
         self.events.append(Event(text: text, details: details))
     }
 
-    /// The program's top level has changed something, with the entry `version`.
+    /// Records a transaction of the program's top level, committed as log entry `version`.
     mutating func add(_ transaction: DataTransaction, as version: UInt64, before: DataStore) {
         self.authors[version] = StoryText.program
         let deeds = transaction.operations.compactMap { self.text($0, of: nil, before) }
         guard let first = deeds.first else { return }
-        if deeds.count == 1 { self.add("the program \(first)") } else { self.add("the program, at once:", deeds) }
+        if deeds.count == 1 { self.add("the program \(first)") } else { self.add("the program, atomically:", deeds) }
     }
 
     mutating func add(_ turn: Turn, _ transaction: DataTransaction, as version: UInt64, before: DataStore) {
         let name = ActorAddress(turn.mailbox).map { StoryText.name($0) } ?? turn.mailbox.space
         self.authors[version] = name
         let place = self.hostCount > 1 ? " on host \(turn.host + 1)" : ""
-        // The first is that the message is gone.
+        // The first operation only removes the message.
         var details = transaction.operations.dropFirst().compactMap { self.text($0, of: turn, before) }
         for line in turn.lines where line.kind != .error || !details.contains(where: { $0.hasPrefix(Self.refusal) }) {
             details.append(Self.text(of: line))
@@ -57,7 +57,7 @@ package struct ActorStory: Sendable {
         self.add("\(name) \(text)\(place)", details)
     }
 
-    /// What an actor that isn't durable has done to the log, with the entry `version`.
+    /// Describes the writes of a transient actor, committed as log entry `version`.
     mutating func deeds(
         in transaction: DataTransaction,
         of author: String?,
@@ -68,7 +68,9 @@ package struct ActorStory: Sendable {
         return transaction.operations.compactMap { self.text($0, of: nil, before) }
     }
 
-    /// What a transaction has read of maps, which it finds in `store` if it counts.
+    /// Describes the map entries that a transaction read.
+    ///
+    /// If it commits, `store` holds the values that it saw.
     func reads(in transaction: DataTransaction, of store: DataStore) -> [String] {
         transaction.reads.filter { StoryText.form(of: $0.key) == "map" }.map { read in
             "reads \(StoryText.name(read.key)): \(store[read.key].map { StoryText.text($0.value) } ?? "nothing")"
@@ -79,15 +81,15 @@ package struct ActorStory: Sendable {
         "\(line.kind == .printed ? "prints" : "logs"): \(StoryText.shortened(String(decoding: line.text, as: UTF8.self)))"
     }
 
-    /// Nil for what was delayed, and comes by the clock.
+    /// Returns the sender of a message, or nil for a delayed message, which the clock delivers.
     func author(of letter: QueueItem) -> String? { self.authors[letter.version] }
 
-    /// Nil for what actors don't see.
+    /// Describes the receipt of a signal, or returns nil for signals that actors do not see.
     func text(taking signal: Signal?, from author: String?, by types: [ActorType]) -> String? {
         switch signal {
         case .letter(let letter, _): self.text(taking: letter, from: author)
         case .down(let actor, let reason):
-            "hears that \(StoryText.name(actor.address(of: "", types))) has ended: \(reason)"
+            "is notified that \(StoryText.name(actor.address(of: "", types))) has ended: \(reason)"
         case .probe, .withdrawal, .passedOn, .arrival, .timer, nil: nil
         }
     }
@@ -96,44 +98,44 @@ package struct ActorStory: Sendable {
         switch letter {
         case .message(let content, _):
             let message = StoryMessage(content)
-            guard let author else { return "gets \(message.text), for which the time has come" }
+            guard let author else { return "gets the scheduled message \(message.text)" }
             switch message.kind {
-            case .answer(let request): return "gets the answer to \(request) from \(author): \(message.text)"
-            case .failure(let request): return "hears from \(author) that \(request) failed: \(message.text)"
+            case .answer(let request): return "gets the reply to \(request) from \(author): \(message.text)"
+            case .failure(let request): return "is notified by \(author) that \(request) failed: \(message.text)"
             case .question, .statement: return "gets \(message.text) from \(author)"
             }
-        case .spawn: return "begins"
-        case .watch(let watcher): return "is watched by \(StoryText.name(watcher)) from now on"
-        case .answer: return "gives an answer for which the time has come"
+        case .spawn: return "starts"
+        case .watch(let watcher): return "is now watched by \(StoryText.name(watcher))"
+        case .answer: return "sends a scheduled reply"
         case .restart: return "is restarted"
-        case .restartOthers: return "has others restarted"
-        case nil: return "gets what can't be read"
+        case .restartOthers: return "restarts other actors"
+        case nil: return "gets an unreadable message"
         }
     }
 
     // MARK: Changes
 
-    private static let refusal = "doesn't take it: "
+    private static let refusal = "rejects the message: "
 
-    /// Nil for what nobody needs to know.
+    /// Describes an operation, or returns nil if it is of no interest to the user.
     ///
-    /// `turn`: That of the actor that does it; nil: the program does.
+    /// `turn` is the turn of the actor that performs the operation, or nil if the program performs it.
     private func text(_ operation: DataTransaction.Operation, of turn: Turn?, _ before: DataStore) -> String? {
         switch operation {
         case .set(let key, let value, _), .replace(let key, let value): self.text(setting: key, value, of: turn, before)
         case .remove(let key): self.text(removing: key)
         case .append(let key, let content, let milliseconds):
             self.text(appending: content, to: key)
-                + (milliseconds > 0 ? ", to come in \(StoryText.text(milliseconds: milliseconds))" : "")
+                + (milliseconds > 0 ? ", to arrive in \(StoryText.text(milliseconds: milliseconds))" : "")
         case .take(let key, let number, _):
             if let item = before.items(of: key, after: number - 1, limit: 1).first, item.number == number {
                 "takes \(StoryText.text(item.content)) out of \(StoryText.name(key))"
             } else {
                 "is done with an item of \(StoryText.name(key))"
             }
-        case .dequeue(let key): "takes what is first in \(StoryText.name(key))"
+        case .dequeue(let key): "takes the first item of \(StoryText.name(key))"
         case .lease(let key, let milliseconds, _, _):
-            "leases what is first in \(StoryText.name(key)), for \(StoryText.text(milliseconds: milliseconds))"
+            "leases the first item of \(StoryText.name(key)) for \(StoryText.text(milliseconds: milliseconds))"
         case .removeNamed(let key, let name?):
             before.hasItem(named: name, in: key) ? "cancels its timer \(StoryText.text(name))" : nil
         case .expect, .renew, .renewLease, .removeNamed, .skipVersions: nil
@@ -150,7 +152,7 @@ package struct ActorStory: Sendable {
         }
         if key.space == ActorQuestion.space {
             guard case .value(let content) = try? ActorAnswer(value) else { return nil }
-            return "answers \(StoryText.program): \(StoryText.text(content))"
+            return "replies to \(StoryText.program): \(StoryText.text(content))"
         }
         let name = StoryText.name(key)
         switch StoryText.form(of: key) {
@@ -166,7 +168,7 @@ package struct ActorStory: Sendable {
     private func text(removing key: DataKey) -> String? {
         if ActorAddress(key) != nil { return "ends" }
         switch StoryText.form(of: key) {
-        case "lock": return "gives the lock \(StoryText.name(key)) back"
+        case "lock": return "releases the lock \(StoryText.name(key))"
         case "map": return "removes \(StoryText.name(key))"
         default: return nil
         }
@@ -186,15 +188,15 @@ package struct ActorStory: Sendable {
             let message = StoryMessage(content)
             switch message.kind {
             case .question: return "asks \(name): \(message.text)"
-            case .answer: return "answers \(name): \(message.text)"
-            case .failure: return "tells \(name) that it failed"
+            case .answer: return "replies to \(name): \(message.text)"
+            case .failure: return "reports a failure to \(name)"
             case .statement: return "sends \(message.text) to \(name)"
             }
         case .spawn: return "spawns \(name)"
         case .watch: return "watches \(name)"
         case .restart: return "restarts \(name)"
-        case .restartOthers(let types, _): return "is to restart all of \(types.joined(separator: ", "))"
-        case .answer, nil: return "answers later"
+        case .restartOthers(let types, _): return "requests a restart of all \(types.joined(separator: ", "))"
+        case .answer, nil: return "schedules a reply"
         }
     }
 }

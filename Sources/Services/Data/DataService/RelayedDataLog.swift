@@ -2,7 +2,7 @@ package import ClusterService
 package import DataCore
 internal import WireFormat
 
-/// The store of another process, which a worker reaches through requests of bytes.
+/// The store of another process, which a worker reaches through encoded requests.
 ///
 /// Isolation: any thread. There is no local copy to follow.
 package struct RelayedDataLog: DataLog {
@@ -46,7 +46,7 @@ package struct RelayedDataLog: DataLog {
         } else if tag == .query, let query = try? DataQuery(body) {
             log.ask(query) { respond(self.response(of: $0)) }
         } else {
-            respond(self.response(of: .failure(.refused("can't read the request of a worker process"))))
+            respond(self.response(of: .failure(.refused("cannot read the request of a worker process"))))
         }
     }
 

@@ -4,12 +4,12 @@ internal import JobPlan
 internal import Synchronization
 internal import WorkerService
 
-/// What a stream finds odd about the times of its records is said once.
+/// The one-time warnings about suspicious event times and keys in a stream's records.
 extension StreamJob {
-    /// Says what wasn't said yet.
+    /// Logs the warnings that have not been logged yet.
     func tellFindings() {
         self.tellNilKeys()
-        // A wrong unit explains times from the future.
+        // Check the unit first, because a wrong unit also explains times in the future.
         guard
             let text = self.unitText ?? self.counters.findings.lazy.compactMap({ self.futureText($0) }).first
         else { return }
@@ -31,7 +31,9 @@ extension StreamJob {
         )
     }
 
-    /// Warns once of nil keys: at the end if the input ends, because the count is final then, and otherwise at the first.
+    /// Warns once about nil keys.
+    ///
+    /// A bounded stream warns at the end, when the count is final, and any other at the first such record.
     private func tellNilKeys() {
         let isDue = self.state.withLock {
             !$0.hasToldNilKeys && ($0.worker == nil || !self.endpoints.sources.areBounded)
@@ -47,27 +49,30 @@ extension StreamJob {
         }
         let advice =
             self.stream.plan.definition.timeExpression.map { expression in
-                "; write :time (lambda (\(expression.parameter)) \(unit.milliseconds(of: expression.body)))"
+                "; set :time (lambda (\(expression.parameter)) \(unit.milliseconds(of: expression.body)))"
             } ?? ""
-        return "event times seem to be in \(unit.name), and milliseconds since 1970 are expected: \(time) is "
-            + "\(Timestamp.text(unit.milliseconds(of: time))) in \(unit.name), and \(Timestamp.text(time)) as it is\(advice)"
+        return "event times seem to be in \(unit.name), but milliseconds since 1970 are expected: \(time) is "
+            + "\(Timestamp.text(unit.milliseconds(of: time))) in \(unit.name), and \(Timestamp.text(time)) in "
+            + "milliseconds\(advice)"
     }
 
     private func futureText(_ findings: TimeFindings) -> String? {
         guard let record = findings.future else { return nil }
-        return "the record at \(record.place.resource), offset \(record.place.offset), is of "
-            + "\(Timestamp.text(record.time)), which is further ahead of the clock than :future-limit says: such records don't move event time, and their "
-            + "windows give results when that time has come, or at the end of the input"
+        return "the record at \(record.place.resource), offset \(record.place.offset), has the time "
+            + "\(Timestamp.text(record.time)), which is further ahead of the clock than :future-limit allows: such "
+            + "records do not advance event time, and their windows emit results when that time is reached or the "
+            + "input ends"
     }
 
-    /// Which record moved time furthest, where records were late for it.
+    /// A description of the record that advanced event time the most, if any records were late.
     var lateCause: String? {
         guard self.counters.lateRecords > 0,
             let leap = self.counters.findings.compactMap(\.leap).max(by: { left, right in
                 left.record.time - left.from < right.record.time - right.from
             })
         else { return nil }
-        return "time moved furthest from \(Timestamp.text(leap.from)) to \(Timestamp.text(leap.record.time)), "
-            + "by the record at \(leap.record.place.resource), offset \(leap.record.place.offset)"
+        return "the largest jump in event time was from \(Timestamp.text(leap.from)) to "
+            + "\(Timestamp.text(leap.record.time)), caused by the record at \(leap.record.place.resource), offset "
+            + "\(leap.record.place.offset)"
     }
 }

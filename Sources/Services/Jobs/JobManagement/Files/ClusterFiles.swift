@@ -5,24 +5,30 @@ internal import JobExecution
 internal import Platform
 internal import WorkerService
 
-/// The files that a batch job of a cluster reads: those of all nodes that may run its workers, each read where it is.
+/// The input files of a cluster's batch job, collected from all nodes that may run its workers.
+///
+/// Each file is read on a node that has it.
 struct ClusterFiles: SpreadSource {
     private let input: FilePatterns
 
-    /// As this node sees it.
+    /// The source as this node sees it.
     private let source: any Source
     private let connectors: any ConnectorResolver
     private let workers: JobWorkers
     private let survey: FileSurvey
     private let inputSites: InputSites
 
-    /// The directories that earlier jobs of the program write: what other nodes have there may be of an earlier run.
+    /// The directories that earlier jobs of the program write.
+    ///
+    /// Other nodes may have files from an earlier run there.
     private let outputs: [String]
 
-    /// Sites about which nodes are asked again: there are more only where files come and go.
+    /// The maximum number of sites that are verified with their nodes.
+    ///
+    /// There are more only if files are being added and removed.
     private static let settledSites = 64
 
-    /// Looks at files that somebody may be writing to, until all nodes find the same.
+    /// The number of attempts to get the same fingerprints from all nodes, because a file may be changing.
     private static let lookTries = 3
 
     init(
@@ -65,7 +71,8 @@ struct ClusterFiles: SpreadSource {
         try self.enumerateSplits(framing: framing, targetBytes: targetBytes) { _ in }
     }
 
-    /// Lists the splits of all nodes that may run workers, and has each read where its file is.
+    /// Lists the splits of all nodes that may run workers, and arranges for each to be read on a node that has its
+    /// file.
     func enumerateSplits(
         framing: Framing,
         targetBytes: Int64,
@@ -86,25 +93,26 @@ struct ClusterFiles: SpreadSource {
         let contents = try self.settleSites(of: &input, listing)
         if let divided = input.dividedOutput {
             throw Self.problem(
-                "nodes \(divided.nodes.list) have results of different runs in '\(divided.directory)'; remove those that are old, or "
-                    + "choose nodes with --on"
+                "nodes \(divided.nodes.list) have results of different runs in '\(divided.directory)'; remove the old "
+                    + "results, or choose nodes with --on"
             )
         }
         try self.place(input, listing, contents)
-        // What the program writes itself is written again.
+        // Files that the program writes itself need no record, because a new run writes them again.
         let foreign = input.sites.indices.filter { site in
             self.outputs.isEmpty
                 || input.splits(of: site).contains { split in
                     !self.outputs.contains { FilePatterns.lies(split.resource, in: $0) }
                 }
         }
-        // What all see may lie in a common file system: whoever comes later sees it, too.
+        // Files that all nodes see may be on a shared file system, which nodes that join later also see.
         self.inputSites.add(foreign.map { input.sites[$0] }.filter { !$0.isSuperset(of: nodes) })
         let up = self.workers.candidates
         let blind = nodes.filter { node in up.contains(node) && !input.sites.contains { $0.contains(node) } }
         if !blind.isEmpty, !input.splits.isEmpty {
             note(
-                "no worker runs on node\(blind.count == 1 ? "" : "s") \(blind.list): '\(self.summary)' can't be seen there"
+                "no worker runs on node\(blind.count == 1 ? "" : "s") \(blind.list): '\(self.summary)' is not visible "
+                    + "there"
             )
         }
         return input.splits
@@ -114,14 +122,15 @@ struct ClusterFiles: SpreadSource {
 
     private static let waitMilliseconds: Int64 = 500
 
-    /// The nodes that may run workers: some, unless nobody wants the job any more.
+    /// Waits until some nodes may run workers and returns them, or returns only this node if the job is no longer
+    /// needed.
     private func waitForNodes(noting note: (String) -> Void) -> [ReplicaID] {
         let own = self.workers.ownNode
         var hasNoted = false
         while true {
             let nodes = self.workers.candidates
             if !nodes.isEmpty { return nodes }
-            // Where nobody is known yet, this node is all there is.
+            // If no nodes are known yet, this node is the only candidate.
             guard let want = self.workers.want, self.survey.isAwaited(own) else { return [own] }
             if !hasNoted { note("waits for \(want)") }
             hasNoted = true
@@ -142,7 +151,7 @@ struct ClusterFiles: SpreadSource {
         )
     }
 
-    /// What this node lists, and who sees the same directory.
+    /// Returns this node's listing, together with the nodes that share its directory.
     private func ownList(
         of listing: FileListing,
         in directory: String,
@@ -155,12 +164,12 @@ struct ClusterFiles: SpreadSource {
         let others = nodes.filter { $0 != own }
         if !others.isEmpty { seeing.formUnion(self.survey.sharing(directory, among: others)) }
         guard !seeing.isEmpty else {
-            throw Self.problem("none of the nodes that may run the job sees '\(directory)', which lies on node \(own)")
+            throw Self.problem("none of the nodes that may run the job can see '\(directory)', which is on node \(own)")
         }
         return UnitedFiles.List(nodes: seeing, splits: splits)
     }
 
-    /// What the nodes list, each list once.
+    /// Returns the distinct listings of the nodes.
     private func lists(
         of listing: FileListing,
         among nodes: [ReplicaID],
@@ -175,7 +184,7 @@ struct ClusterFiles: SpreadSource {
         var gone = locality.silent
         for (input, group) in Dictionary(grouping: nodes.filter { !gone.contains($0) }, by: { locality.input(of: $0) })
         {
-            // Who sees none of it has nothing to list.
+            // A node that sees none of the input has nothing to list.
             guard let input else { continue }
             let order = ListOrder(listing: listing.of(input), number: SystemEntropy().next())
             var others = group
@@ -201,12 +210,12 @@ struct ClusterFiles: SpreadSource {
             return try self.lists(of: listing, among: self.waitForNodes(noting: note), noting: note)
         }
         try self.report(gone, noting: note)
-        // What only those had who are gone is missing.
+        // Files that only the departed nodes had are now missing.
         if let reason = locality.without(gone).problem { throw Self.problem(reason) }
         return lists.sorted { $0.key < $1.key }.map(\.value)
     }
 
-    /// The splits as a node lists them; nil where it doesn't say.
+    /// Returns the splits as a node lists them, or nil if it does not respond.
     private func take(_ order: ListOrder, from node: ReplicaID) throws(ConnectorError) -> [Split]? {
         guard let result = self.survey.list(order, on: node) else { return nil }
         return try Self.value(of: result, from: node)
@@ -218,22 +227,25 @@ struct ClusterFiles: SpreadSource {
     ) throws(ConnectorError) -> Value {
         switch result {
         case .success(let value): return value
-        case .failure(let blindness): throw Self.problem("node \(node) says: \(blindness.reason)")
+        case .failure(let blindness): throw Self.problem("node \(node) reports: \(blindness.reason)")
         }
     }
 
-    /// Deals with nodes that haven't said what they have.
+    /// Warns about nodes that have not listed their files.
     ///
-    /// - Throws: One of them is up: its files would be missing.
+    /// Throws an error if one of them is up, because its files would be missing.
     private func report(_ nodes: [ReplicaID], noting note: (String) -> Void) throws(ConnectorError) {
         let up = self.workers.candidates
         if let silent = nodes.first(where: { up.contains($0) }) { throw self.isSilent(silent) }
-        if !nodes.isEmpty { note("what only node \(nodes.list) has isn't read: it went away before it had said that") }
+        if !nodes.isEmpty {
+            note("files that only node \(nodes.list) has are not read: it went down before it had listed them")
+        }
     }
 
     private func isSilent(_ node: ReplicaID) -> ConnectorError {
         let message =
-            "node \(node) is up and doesn't say which files it has of '\(self.summary)'; submit the job again, or remove the node"
+            "node \(node) is up but did not list its files for '\(self.summary)'; submit the job again, or remove the "
+            + "node"
         return ConnectorError(.external, retry: .never, message)
     }
 
@@ -241,11 +253,12 @@ struct ClusterFiles: SpreadSource {
         ConnectorError(.user, retry: .never, message)
     }
 
-    // MARK: Settling
+    // MARK: Verification
 
-    /// What nodes find in files that should be the same ones; nil where the one went away that has them.
+    /// Compares the nodes' fingerprints of files that should be identical, or returns nil if the reference node is
+    /// gone.
     ///
-    /// - Throws: They are others, or a node doesn't answer.
+    /// Throws an error if the files differ or a node does not respond.
     private func look(
         at splits: [Split],
         _ listing: FileListing,
@@ -265,22 +278,24 @@ struct ClusterFiles: SpreadSource {
                 $0.key < $1.key
             }
             guard let other else { return (locality, contents) }
-            // It may have been written to in between.
+            // The file may have been written to between the reads.
             tries += 1
             if tries <= Self.lookTries { continue }
             let index = zip(contents, other.value).enumerated().first { $1.0 != $1.1 }?.offset ?? 0
-            throw Self.isAmbiguous("node \(other.key) has another '\(splits[index].resource)' than node \(reference)")
+            throw Self.isAmbiguous(
+                "'\(splits[index].resource)' differs between node \(other.key) and node \(reference)"
+            )
         }
     }
 
     private static func isAmbiguous(_ what: String) -> ConnectorError {
         self.problem(
-            "nodes have different files under one path, and nobody can tell which is meant: \(what); give them different names, or "
-                + "choose nodes with --on"
+            "nodes have different files under the same path, so the input is ambiguous: \(what); give the files "
+                + "different names, or choose nodes with --on"
         )
     }
 
-    /// Makes certain that files which are larger elsewhere have only grown.
+    /// Verifies that files which are larger on other nodes have only been appended to.
     private func settleDoubts(of input: UnitedFiles, _ listing: FileListing) throws(ConnectorError) {
         for (sides, doubts) in Dictionary(grouping: input.doubts, by: \.sides) {
             let splits = doubts.prefix(FileViewer.pageCount).map(\.split)
@@ -288,15 +303,16 @@ struct ClusterFiles: SpreadSource {
                 let (locality, _) = try self.look(at: splits, listing, on: sides.smaller, as: reference)
             else { continue }
             guard let other = locality.blind.min(by: { $0.key < $1.key }) else { continue }
-            // Its beginning names the file.
-            let what = other.value.split(separator: ":").first ?? "can't read one"
-            throw Self.isAmbiguous("node \(other.key) \(what) as others list it")
+            // The first part of the reason names the file.
+            let what = other.value.split(separator: ":").first ?? "cannot read a file"
+            throw Self.isAmbiguous("node \(other.key) \(what) as other nodes listed it")
         }
     }
 
-    /// Makes certain that nodes which have files under one path have the same ones, and asks for those that have come since.
+    /// Verifies that files under the same path are identical on all their nodes, and adds nodes that have gained the
+    /// files since the listing.
     ///
-    /// - Returns: What is in some files of each site; nothing of those that nobody was asked about.
+    /// - Returns: The fingerprints of a sample of each site's files, or nil for a site that was not checked.
     private func settleSites(
         of input: inout UnitedFiles,
         _ listing: FileListing
@@ -338,9 +354,9 @@ struct ClusterFiles: SpreadSource {
         let advice =
             shortage.isOfWorkers
             ? "submit it with --workers \(shortage.neededCount) or more"
-            : "give it :partitions \(shortage.neededCount) or more"
+            : "set :partitions to \(shortage.neededCount) or more"
         throw Self.problem(
-            "'\(self.summary)' lies on several nodes, and the job has too few readers to see all; \(advice)"
+            "'\(self.summary)' is spread over several nodes, and the job has too few readers to cover them; \(advice)"
         )
     }
 }

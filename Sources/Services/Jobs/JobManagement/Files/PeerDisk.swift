@@ -3,29 +3,29 @@ internal import CoreTypes
 internal import Environment
 internal import JobsCore
 
-/// The state of streams on another node's disk, for reading.
+/// Read-only access to the state of streams on another node's disk.
 struct PeerDisk: ReadOnlyDisk {
     let node: ClusterNode
     let peer: ReplicaID
 
-    /// Whether anybody still wants an answer.
+    /// Returns whether a reply is still needed.
     var isWanted: @Sendable () -> Bool = { true }
 
-    /// Milliseconds that an answer may take, and how often a question is asked.
+    /// The timeout of a request in milliseconds.
     private static let timeout: Int64 = 5_000
     private static let tries = 3
 
-    /// Asks until there is an answer.
+    /// Sends a request, with retries, and returns its reply.
     func ask(_ question: NodeQuestion, _ attempt: String) throws(EnvironmentError) -> NodeReply {
         try self.ask([question], attempt)[0]
     }
 
-    /// Asks several questions at once, until each has its answer.
+    /// Sends several requests concurrently, with retries, and returns their replies.
     func ask(_ questions: [NodeQuestion], _ attempt: String) throws(EnvironmentError) -> [NodeReply] {
         var replies: [Int: NodeReply] = [:]
         var problem = ""
         for _ in 0..<Self.tries where replies.count < questions.count {
-            guard self.isWanted() else { throw self.failure(attempt, .other(code: 0), "this node is being stopped") }
+            guard self.isWanted() else { throw self.failure(attempt, .other(code: 0), "this node is stopping") }
             let open = questions.indices.filter { replies[$0] == nil }
             let requests = open.map { questions[$0].bytes }
             let answers = self.node.askAndWait(requests, of: self.peer, .jobs, milliseconds: Self.timeout)
@@ -58,20 +58,20 @@ struct PeerDisk: ReadOnlyDisk {
 
     func openFile(_ path: String) throws(EnvironmentError) -> any DiskFile {
         guard case .size(let size) = try self.ask(.size(path), "open '\(path)'") else {
-            throw self.failure("open '\(path)'", .other(code: 0), "it answered something else")
+            throw self.failure("open '\(path)'", .other(code: 0), "the node sent an unexpected response")
         }
         return PeerFile(disk: self, path: path, size: size)
     }
 
     func list(_ directory: String) throws(EnvironmentError) -> [String] {
         guard case .names(let names) = try self.ask(.list(directory), "list '\(directory)'") else {
-            throw self.failure("list '\(directory)'", .other(code: 0), "it answered something else")
+            throw self.failure("list '\(directory)'", .other(code: 0), "the node sent an unexpected response")
         }
         return names
     }
 
     func refusal(_ attempt: String) -> EnvironmentError {
-        self.failure(attempt, .notPermitted, "files of other nodes are only read")
+        self.failure(attempt, .notPermitted, "files on other nodes are read-only")
     }
 }
 
@@ -87,7 +87,7 @@ private final class PeerFile: ReadOnlyFile {
         self.size = size
     }
 
-    /// Questions that are on their way at once, each for a part of what is read.
+    /// The maximum number of concurrent requests, each for a part of a read.
     private static let questionsLimit = 4
 
     func read(at offset: Int64, into buffer: UnsafeMutableRawBufferPointer) throws(EnvironmentError) -> Int {
@@ -103,7 +103,7 @@ private final class PeerFile: ReadOnlyFile {
             }
             for (part, reply) in zip(group, try self.disk.ask(questions, "read '\(self.path)'")) {
                 guard case .bytes(let bytes) = reply, bytes.count <= part.count else {
-                    let detail = "the answer is another's"
+                    let detail = "the node sent an unexpected response"
                     throw EnvironmentError("read '\(self.path)'", reason: .other(code: 0), detail: detail)
                 }
                 unsafe bytes.withUnsafeBytes { source in
