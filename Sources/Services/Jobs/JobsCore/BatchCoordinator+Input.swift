@@ -1,39 +1,49 @@
 package import CoreTypes
 
 extension BatchCoordinator {
-    /// What happened.
+    /// An event that the coordinator reacts to.
     ///
-    /// Reports about an attempt are ignored once it has ended or a newer one has taken its place: workers may be slow.
+    /// Because workers may be slow, reports about an attempt are ignored once it has ended or has been superseded.
     package enum Input: Hashable, Sendable {
-        /// The source was enumerated: ids are distinct, and there may be none.
+        /// The source has been enumerated.
+        ///
+        /// The IDs are distinct, and the list may be empty.
         case splitsEnumerated([SplitDescriptor])
         /// Planning, enumerating or preparing the sinks failed.
         case preparationFailed(JobFailure)
         case sinksPrepared
 
         case subtaskStarted(SubtaskAttempt)
-        /// It has nothing left to read. Answered by exactly one `assign`, `store` or `noMoreSplits`, unless the attempt is ending.
-        /// Where the shuffle is stored, the answer waits while splits might still come back from others.
+        /// The attempt has nothing left to read.
+        ///
+        /// The response is exactly one `assign`, `store` or `noMoreSplits`, unless the attempt is ending. With a stored
+        /// shuffle, the response is delayed while other attempts might still return splits.
         case splitsRequested(SubtaskAttempt)
-        /// It has read this split to its end.
+        /// The attempt has read the split completely.
         case splitFinished(SplitID, by: SubtaskAttempt)
-        /// What it made of the splits that it finished since the last time is stored by its worker. It asks for more next.
+        /// The attempt's worker has stored the output of the splits finished since the previous store.
+        ///
+        /// The attempt requests more splits next.
         case outputStored(ShuffleOutput, by: SubtaskAttempt, on: WorkerID)
-        /// It has all that comes to it: whoever sent that isn't needed any more.
+        /// The attempt has received all of its input, so the senders are no longer needed.
         case inputEnded(SubtaskAttempt)
         case subtaskFinished(SubtaskAttempt)
         case subtaskFailed(SubtaskAttempt, JobFailure)
-        /// It has stopped after a `cancel`.
+        /// The attempt has stopped after a `cancel`.
         case subtaskCancelled(SubtaskAttempt)
-        /// A process has ended that ran these attempts; those that had ended before don't matter. The failure is transient.
+        /// The process that ran these attempts has exited.
+        ///
+        /// Attempts that had already ended are ignored. The failure is transient.
         case workerLost(WorkerID, [SubtaskAttempt], JobFailure)
 
-        /// A worker has outputs on its disk that an earlier one left there.
+        /// A worker has found outputs on its disk that an earlier worker left there.
         case outputsFound([ShuffleOutput], on: WorkerID)
-        /// A worker can't read what it has stored. The failure is transient.
+        /// A worker cannot read an output that it has stored.
+        ///
+        /// The failure is transient.
         case outputLost(ShuffleOutput.ID, JobFailure)
 
-        /// So many milliseconds have passed since the job began, by a clock that never goes back.
+        /// The time in milliseconds since the job started, measured by a monotonic clock.
         case timePassed(Int64)
 
         case cancelRequested
@@ -42,28 +52,36 @@ extension BatchCoordinator {
         case sinksAborted
     }
 
-    /// What the caller must now do, in the order of the array.
+    /// An action that the caller must perform.
+    ///
+    /// Effects are performed in array order.
     package enum Effect: Hashable, Sendable {
-        /// For whoever watches: nothing needs to be done.
+        /// A notification for observers that requires no action.
         case stateChanged(JobState)
         /// Check that the sinks may be written and remove what a killed run left behind.
         case prepareSinks
-        /// Start an attempt. A subtask that takes part in an exchange gets it anew, whatever its channels held before: where the
-        /// shuffle is stored, all that ``BatchCoordinator/outputs(on:)`` has for it.
+        /// Start an attempt.
+        ///
+        /// A subtask that takes part in an exchange gets fresh channels, whatever they held before. With a stored
+        /// shuffle, it is sent everything that ``BatchCoordinator/outputs(on:)`` has for it.
         case start(SubtaskAttempt)
         case assign([SplitID], to: SubtaskAttempt)
         case noMoreSplits(SubtaskAttempt)
-        /// Store what the attempt has made since the last time, then report `outputStored`.
+        /// Store the output that the attempt has produced since the previous store, then report `outputStored`.
         case store(SubtaskAttempt)
-        /// Remove all that was stored, before anything that follows is started.
+        /// Remove all stored outputs before starting any attempt that follows.
         case removeOutputs
-        /// Stop an attempt, then report `subtaskCancelled`, or `subtaskFinished` where it was just done.
+        /// Stop an attempt, then report `subtaskCancelled`, or `subtaskFinished` if it had just finished.
         case cancel(SubtaskAttempt)
-        /// Make the output of these attempts visible: one for each subtask of the last stage, in their order.
+        /// Make the output of these attempts visible.
+        ///
+        /// There is one attempt for each subtask of the last stage, in subtask order.
         case commitSinks([SubtaskAttempt])
-        /// Remove all output. Comes when nothing writes any more.
+        /// Remove all output.
+        ///
+        /// This effect is emitted only after all writers have stopped.
         case abortSinks
-        /// Why the job ends as `failed`, or starts again.
+        /// The failure that makes the job restart or end as `failed`.
         case failed(JobFailure)
     }
 }

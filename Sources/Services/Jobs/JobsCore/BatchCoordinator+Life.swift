@@ -46,7 +46,7 @@ extension BatchCoordinator {
         }
     }
 
-    /// Takes the step that the ends of attempts have made possible.
+    /// Performs the state transition that ended attempts have made possible.
     mutating func advance(_ effects: inout [Effect]) {
         switch self.state {
         case .running:
@@ -74,14 +74,14 @@ extension BatchCoordinator {
         case .created:
             self.change(to: .cancelled, &effects)
         case .planned:
-            // The sinks are being prepared: they are aborted once that is over.
+            // The sinks are being prepared, and are aborted once that has finished.
             self.change(to: .cancelling, &effects)
         case .running, .restarting:
             self.change(to: .cancelling, &effects)
             self.cancelSubtasks(&effects)
             self.advance(&effects)
         case .finishing, .finished, .failing, .failed, .cancelling, .cancelled:
-            // A commit that has begun is carried through, and what ends already ends only once.
+            // A commit that has started runs to completion, and a job that is already ending needs no cancellation.
             return
         }
     }

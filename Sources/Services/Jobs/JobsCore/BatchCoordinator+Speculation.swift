@@ -1,16 +1,16 @@
 import CoreTypes
 
-/// Second attempts at slow subtasks behind a stored shuffle.
+/// Speculative execution of slow subtasks downstream of a stored shuffle.
 ///
-/// They run on other workers, and are sent all outputs again. Of the two, the first that finishes counts; the other one is retired: it
-/// has to stop before anything is committed.
+/// A copy runs on another worker and is sent all outputs again. The attempt that finishes first wins. The other one is
+/// retired and must stop before anything is committed.
 extension BatchCoordinator {
-    /// Starts a copy of a subtask that takes far longer than those that have finished, where a worker has nothing else to do.
+    /// Starts a copy of a subtask that takes far longer than the finished ones, if a worker is idle.
     mutating func speculateOnSlowReduces(_ effects: inout [Effect]) {
         let open = self.subtasks.indices.filter {
             !self.subtasks[$0].readsSplits && self.subtasks[$0].state != .finished
         }
-        // Whoever is sent something now takes the senders away from those that still wait for theirs.
+        // Sending input to a copy now would divert the senders from subtasks that are still waiting for their input.
         let haveInput = (open.map { self.subtasks[$0] } + self.speculative.values).allSatisfy { life in
             life.state == .running && life.hasInput
         }
@@ -25,7 +25,7 @@ extension BatchCoordinator {
             copy.attempt = self.subtasks[position].newest.next()
             copy.newest = copy.attempt
             copy.state = .scheduled
-            // What has ended one worker would end the next.
+            // A subtask that crashed one worker would crash the next one too.
             guard !taken.contains(self.placement.place(of: copy.current)), self.lossCounts[.subtask(copy.id)] == nil
             else {
                 continue
@@ -37,9 +37,10 @@ extension BatchCoordinator {
         }
     }
 
-    /// Applies what is said about copies, and about attempts that are retired.
+    /// Applies a report about a copy or a retired attempt.
     ///
-    /// - Returns: False where the input is about others too, or about an attempt that counts from now on.
+    /// Returns false if the input needs further handling, because it also concerns other attempts or a copy that has
+    /// just been promoted.
     mutating func noteSpeculative(_ input: Input, _ effects: inout [Effect]) -> Bool {
         guard !self.speculative.isEmpty || !self.retired.isEmpty else { return false }
         switch input {
@@ -59,13 +60,13 @@ extension BatchCoordinator {
             guard self.retired.remove(attempt) != nil else { return false }
             self.advance(&effects)
         case .subtaskFailed(let attempt, let failure):
-            // Whoever fails because of the program does so on any worker.
+            // A failure that the program causes would recur on any worker.
             if failure.cause == .transient, self.replace([attempt]) { break }
             return self.noteEnd(of: attempt, &effects)
         case .subtaskCancelled(let attempt): return self.noteEnd(of: attempt, &effects)
         case .workerLost(_, let attempts, _):
             for (position, copy) in self.speculative {
-                // What was lost without a copy that can take its place is counted where it starts again.
+                // A loss that no copy can replace is counted when the subtask restarts.
                 let isReplaced = copy.hasInput && attempts.contains(self.subtasks[position].current)
                 guard isReplaced || attempts.contains(copy.current) else { continue }
                 self.lossCounts[.subtask(copy.id), default: 0] += 1
@@ -80,9 +81,7 @@ extension BatchCoordinator {
 
     private func copy(_ attempt: SubtaskAttempt) -> Int? { self.speculative.first { $0.value.current == attempt }?.key }
 
-    /// Has copies take the places of attempts that have ended, if they have their input.
-    ///
-    /// - Returns: Whether there was one.
+    /// Replaces ended attempts with their copies that have received all input, and returns whether any was replaced.
     private mutating func replace(_ attempts: [SubtaskAttempt]) -> Bool {
         let ended = Set(attempts)
         let positions = self.speculative.filter { $0.value.hasInput && ended.contains(self.subtasks[$0.key].current) }
@@ -95,7 +94,7 @@ extension BatchCoordinator {
         if let copy = self.speculative.removeValue(forKey: position) { self.subtasks[position] = copy }
     }
 
-    /// - Returns: Whether it was a copy, or retired.
+    /// Records the end of an attempt, and returns whether it was a copy or a retired attempt.
     private mutating func noteEnd(of attempt: SubtaskAttempt) -> Bool {
         guard let position = self.copy(attempt) else { return self.retired.remove(attempt) != nil }
         self.speculative[position] = nil
@@ -118,7 +117,7 @@ extension BatchCoordinator {
         if let copy = self.speculative.removeValue(forKey: position) { self.retire(copy, &effects) }
     }
 
-    /// Tells an attempt to stop that another one makes unnecessary.
+    /// Cancels an attempt that another attempt has made redundant.
     private mutating func retire(_ life: SubtaskLife, _ effects: inout [Effect]) {
         guard !life.hasEnded else { return }
         self.retired.insert(life.current)

@@ -1,22 +1,25 @@
 package import CoreTypes
 
-/// Jobs whose shuffle is stored: readers go first, and leave outputs on the disks of their workers. When every split is in one of
-/// them, the subtasks behind the shuffle start, and are sent all outputs.
+/// Coordination of jobs with a stored shuffle.
 ///
-/// Source: as MapReduce keeps the output of maps (Dean, Ghemawat, OSDI 2004, section 3.3), whose backup tasks are the copies here.
+/// Readers run first and store their outputs on their workers' disks. Once every split is in an output, the downstream
+/// subtasks start and are sent all outputs.
+///
+/// Source: MapReduce stores map output in the same way (Dean, Ghemawat, OSDI 2004, section 3.3). Its backup tasks
+/// correspond to the copies here.
 extension BatchCoordinator {
     var storesShuffle: Bool { self.stages.count > 1 && self.configuration.shuffle == .stored }
 
     /// Positions of subtasks that read splits.
     var readers: [Int] { self.subtasks.indices.filter { self.subtasks[$0].readsSplits } }
 
-    /// What a worker has stored for subtasks that start now.
+    /// Returns the outputs that a worker has stored for subtasks that start now.
     package func outputs(on worker: WorkerID) -> [ShuffleOutput.ID] { self.outputs.ids(on: worker) }
 
-    /// The places of workers that have something stored.
+    /// The indexes of the workers that have stored outputs.
     package var outputPlaces: [Int] { self.outputs.places }
 
-    /// The outputs that the job consists of so far.
+    /// The outputs that the job has accepted so far.
     package var outputIDs: [ShuffleOutput.ID] { self.outputs.ids }
 
     /// Whether a process was lost while it worked on a split.
@@ -24,7 +27,7 @@ extension BatchCoordinator {
 
     // MARK: Reading
 
-    /// Answers a reader that has nothing left to read, unless the answer has to wait.
+    /// Responds to a reader that has nothing left to read, or marks it idle if the response has to wait.
     mutating func answer(_ position: Int, _ effects: inout [Effect]) {
         let life = self.subtasks[position]
         if !life.readSplits.isEmpty, self.isOutputDue(life) { return effects.append(.store(life.current)) }
@@ -41,7 +44,7 @@ extension BatchCoordinator {
         }
     }
 
-    /// Whether splits wait that a reader can take.
+    /// Whether any waiting split can be assigned to this reader.
     private func hasSplits(for position: Int) -> Bool {
         self.splits.waitingCount(at: self.placement.place(of: self.subtasks[position].current)) > 0
     }
@@ -53,7 +56,7 @@ extension BatchCoordinator {
             || life.readWeightBytes >= self.configuration.outputWeightBytes
     }
 
-    /// The position of the reader that reads the splits of another one beside it.
+    /// Returns the position of the reader that speculatively reads the same splits as `subtask`.
     private func copy(of subtask: SubtaskID) -> Int? {
         self.subtasks.firstIndex { $0.original == subtask && !$0.hasEnded && $0.state != .cancelling }
     }
@@ -73,7 +76,7 @@ extension BatchCoordinator {
         self.stored.milliseconds += self.now - life.beganAt
         self.subtasks[position].forgetRead()
         self.subtasks[position].original = nil
-        // Of two that read the same, the slower one isn't wanted any more.
+        // If two readers read the same splits, the slower one is no longer needed.
         let original = life.original.map { self.position(of: $0) }
         for rival in [original, self.copy(of: life.id)].compactMap(\.self) where !self.subtasks[rival].hasEnded {
             self.subtasks[rival].openSplits = []
@@ -83,7 +86,7 @@ extension BatchCoordinator {
         self.advance(&effects)
     }
 
-    /// What an attempt that has ended was at goes on in its copy, or waits for somebody else.
+    /// Passes the splits of an ended attempt to its copy, or returns them to the pool.
     mutating func releaseSplits(of position: Int) {
         guard self.storesShuffle, self.subtasks[position].readsSplits else { return }
         let life = self.subtasks[position]
@@ -101,12 +104,12 @@ extension BatchCoordinator {
         }
     }
 
-    // MARK: From stage to stage
+    // MARK: Advancing between stages
 
-    /// Does what the state of the splits allows: has them read, or starts those that take what was made of them.
+    /// Assigns waiting splits to readers or, once all splits are stored, starts the downstream subtasks.
     mutating func proceed(_ effects: inout [Effect]) {
         guard self.storesShuffle, self.state == .running else { return }
-        // Whoever starts now may want what nobody missed when it was lost.
+        // A subtask that starts now may need an output that no subtask needed when it was lost.
         _ = self.removeLostOutputs()
         for position in self.readers where self.subtasks[position].isIdle {
             guard self.hasSplits(for: position) || self.splits.isStored else { continue }
@@ -115,7 +118,7 @@ extension BatchCoordinator {
         }
         guard self.splits.isStored else {
             let ended = self.readers.filter { self.subtasks[$0].hasEnded && self.hasSplits(for: $0) }
-            // Each place may have splits that nobody else can read.
+            // Each worker may have splits that no other worker can read.
             let places = Dictionary(grouping: ended) { self.placement.place(of: self.subtasks[$0].current) }
             let needed = places.sorted { $0.key < $1.key }.flatMap { place, readers in
                 readers.prefix(self.splits.waitingCount(at: place))
@@ -134,27 +137,26 @@ extension BatchCoordinator {
 
     mutating func noteEndOfInput(of attempt: SubtaskAttempt) {
         guard self.storesShuffle, let position = self.position(of: attempt) else { return }
-        // One that was told to stop starts again with the others.
+        // An attempt that is being cancelled restarts with the others.
         if self.subtasks[position].state != .cancelling { self.subtasks[position].hasInput = true }
     }
 
-    /// Goes on behind a failure, once all have stopped that start again.
+    /// Resumes after a failure, once all subtasks that must restart have stopped.
     mutating func restartStored(_ effects: inout [Effect]) {
         self.change(to: .running, &effects)
         guard !self.configuration.isRepeatable else { return self.proceed(&effects) }
         self.outputs.removeAll()
         self.splits.takeBackAll()
         effects.append(.removeOutputs)
-        // What has finished counts for nothing either.
+        // The results of finished subtasks are discarded too.
         for position in self.subtasks.indices { self.subtasks[position].state = .cancelled }
         self.schedule(self.readers, &effects)
     }
 
     // MARK: Losing and finding outputs
 
-    /// Has the splits of lost outputs read again, if somebody still wants those.
-    ///
-    /// - Returns: Whether there were any.
+    /// Schedules the splits of lost outputs to be read again if a subtask still needs them, and returns whether there
+    /// were any.
     mutating func removeLostOutputs() -> Bool {
         let isWanted = self.subtasks.contains { life in
             !life.readsSplits && life.state != .finished
@@ -192,7 +194,7 @@ extension BatchCoordinator {
         self.speculateOnSlowReduces(&effects)
     }
 
-    /// Has readers that have nothing to do read what slow ones are at, beside them.
+    /// Lets idle readers speculatively read the splits of slow readers.
     private mutating func speculateOnSlowReaders(_ effects: inout [Effect]) {
         let copied = Set(self.subtasks.compactMap(\.original))
         var slow = self.readers.filter { position in
@@ -215,7 +217,7 @@ extension BatchCoordinator {
 
     private func isSlow(_ life: SubtaskLife) -> Bool {
         let splits = life.readSplits + life.openSplits
-        // Without any experience nobody is slow.
+        // Until an output has been stored, there is no baseline to compare with.
         guard !splits.isEmpty, self.stored.weightBytes > 0 else { return false }
         let weight = splits.reduce(0) { $0 + self.splits.weight(of: $1) }
         let usual = Double(weight) / Double(self.stored.weightBytes) * Double(self.stored.milliseconds)

@@ -1,14 +1,16 @@
 import CoreTypes
 
 extension BatchCoordinator {
-    /// The position of an attempt's subtask, if the attempt is the newest and hasn't ended.
+    /// Returns the position of an attempt's subtask if the attempt is the newest and has not ended.
     func position(of attempt: SubtaskAttempt) -> Int? {
         let position = self.position(of: attempt.subtask)
         let life = self.subtasks[position]
         return life.attempt == attempt.attempt && !life.hasEnded ? position : nil
     }
 
-    /// Whether a report can be right: what comes from another process is checked before it is applied.
+    /// Whether a report is consistent with the current state.
+    ///
+    /// Reports from other processes are validated before they are applied.
     package func accepts(_ report: Input) -> Bool {
         switch report {
         case .subtaskStarted(let attempt), .subtaskFailed(let attempt, _): self.isMember(attempt.subtask)
@@ -16,7 +18,7 @@ extension BatchCoordinator {
             self.isMember(attempt.subtask) && self.stages[attempt.subtask.stage.rawValue].readsSplits
                 && self.holds(attempt) { ($0.openSplits.isEmpty && !$0.isIdle) || $0.state == .cancelling }
         case .splitFinished(let split, let attempt):
-            // One that is stopped may have lost its splits to another.
+            // An attempt that is being cancelled may have lost its splits to another attempt.
             self.holds(attempt) { $0.openSplits.contains(split) || $0.state == .cancelling }
         case .outputStored(let output, let attempt, _):
             self.holds(attempt) { life in
@@ -43,7 +45,9 @@ extension BatchCoordinator {
         return self.stages.indices.contains(stage) && (0..<self.stages[stage].parallelism).contains(subtask.index)
     }
 
-    /// Whether something is true of an attempt, if it is one that still counts.
+    /// Whether `condition` holds for an attempt.
+    ///
+    /// It is treated as true for a stale attempt.
     private func holds(_ attempt: SubtaskAttempt, _ condition: (SubtaskLife) -> Bool) -> Bool {
         guard self.isMember(attempt.subtask) else { return false }
         return self.position(of: attempt).map { condition(self.subtasks[$0]) } ?? true
@@ -78,7 +82,7 @@ extension BatchCoordinator {
         guard let position = self.position(of: attempt), self.subtasks[position].openSplits.contains(split) else {
             return
         }
-        // What is read beside another is counted there.
+        // A split that a copy reads is accounted to the original attempt.
         if self.subtasks[position].original == nil { guard self.splits.finish(split, by: attempt) else { return } }
         self.subtasks[position].openSplits.removeAll { $0 == split }
         if self.storesShuffle {
@@ -89,14 +93,14 @@ extension BatchCoordinator {
     mutating func finish(_ attempt: SubtaskAttempt, _ effects: inout [Effect]) {
         guard let position = self.position(of: attempt) else { return }
         let life = self.subtasks[position]
-        // What was cancelled may end in the middle and still call it finished: its output goes nowhere.
+        // A cancelled attempt may stop early and still report that it finished. Its output is discarded.
         if life.readsSplits, life.state != .cancelling {
             precondition(
                 life.hasSplitsEnd && life.openSplits.isEmpty,
                 "a reader finishes when nothing is left to read"
             )
         }
-        // What was lost meanwhile is made again, and it with it.
+        // Outputs that were lost in the meantime are recomputed, and so is this subtask.
         let isVoid = self.storesShuffle && life.state == .cancelling
         if !life.readsSplits, !isVoid {
             self.reduced.count += 1
@@ -106,7 +110,7 @@ extension BatchCoordinator {
         self.end(attempt, as: isVoid ? .cancelled : .finished, &effects)
     }
 
-    /// Notes the end of an attempt and goes on with what waited for it.
+    /// Records the end of an attempt and performs the steps that were waiting for it.
     mutating func end(_ attempt: SubtaskAttempt, as state: AttemptState, _ effects: inout [Effect]) {
         precondition(state.hasEnded, "an attempt ends in a final state")
         guard let position = self.position(of: attempt) else { return }
@@ -124,12 +128,12 @@ extension BatchCoordinator {
         let wasCancelling = self.subtasks[position].state == .cancelling
         self.subtasks[position].state = .failed
         self.releaseSplits(of: position)
-        // An attempt that breaks while it is being stopped has only stopped.
+        // A failure during cancellation is treated as a normal stop.
         guard !wasCancelling, self.state == .running else { return self.advance(&effects) }
         self.recover(from: failure, &effects)
     }
 
-    /// Starts the region of a failure again, or gives the job up.
+    /// Restarts the failed region, or fails the job.
     mutating func recover(from failure: JobFailure, _ effects: inout [Effect]) {
         guard failure.cause == .transient, self.restartCount < self.configuration.restartLimit else {
             return self.giveUp(failure, &effects)
@@ -139,14 +143,14 @@ extension BatchCoordinator {
         self.restartCount += 1
         self.change(to: .restarting, &effects)
         self.retireSpeculative(&effects)
-        // Whoever exchanges records with a failed subtask has seen records of it that will come again.
+        // Subtasks that exchange records with a failed subtask have received records that will be sent again.
         for position in self.subtasks.indices where self.isRestarting(self.subtasks[position]) {
             self.cancelSubtask(at: position, &effects)
         }
         self.advance(&effects)
     }
 
-    /// Whether a subtask starts again with any other that failed.
+    /// Whether a subtask must restart when any other subtask fails.
     func isRestarting(_ life: SubtaskLife) -> Bool {
         guard self.stages.count > 1 else { return false }
         return !self.storesShuffle || !self.configuration.isRepeatable || (!life.readsSplits && !life.hasInput)
@@ -160,9 +164,9 @@ extension BatchCoordinator {
         self.advance(&effects)
     }
 
-    /// Ends all attempts that ran in one process, which is gone, and with it what it had stored.
+    /// Ends all attempts of a lost process and discards the outputs that it had stored.
     ///
-    /// What they were at is counted: input that ends one process after the other must not do so forever.
+    /// The losses are counted per unit of work, so that input that crashes every process cannot cause endless restarts.
     mutating func lose(
         _ worker: WorkerID,
         _ attempts: [SubtaskAttempt],
@@ -180,7 +184,7 @@ extension BatchCoordinator {
         if self.outputs.hasLost { self.retireSpeculative(&effects) { !$0.hasInput } }
         let isNew = self.removeLostOutputs() || isAnyNew
         guard isNew || !lost.isEmpty else {
-            // Its end may be all that the job waited for.
+            // The job may have been waiting only for this process to end.
             return self.advance(&effects)
         }
         switch self.state {
@@ -197,12 +201,12 @@ extension BatchCoordinator {
         }
     }
 
-    /// Counts the loss of a process for each place where its attempts were.
-    ///
-    /// - Returns: The places at which too many were lost.
+    /// Counts the loss of a process against each split or subtask that its attempts were working on, and returns those
+    /// that have reached the loss limit.
     private mutating func notePlaces(ofLost positions: [Int]) -> [WorkPlace] {
         var places = positions.compactMap { self.subtasks[$0].openSplits.first }.map { WorkPlace.split($0) }
-        // Behind the exchange there is work of its own only when all is read; before that the readers are suspected.
+        // Downstream subtasks do work of their own only after all input is read. Until then, the readers are the
+        // suspects.
         if places.isEmpty, self.splits.isFinished {
             places = positions.filter { !self.subtasks[$0].readsSplits }.map { .subtask(self.subtasks[$0].id) }
         }
@@ -210,22 +214,23 @@ extension BatchCoordinator {
         return places.filter { (self.lossCounts[$0] ?? 0) >= self.configuration.lossLimit }
     }
 
-    /// Tells every attempt that runs to stop.
+    /// Cancels every running attempt.
     mutating func cancelSubtasks(_ effects: inout [Effect]) {
         self.retireSpeculative(&effects)
         for position in self.subtasks.indices { self.cancelSubtask(at: position, &effects) }
     }
 
-    /// Tells an attempt to stop, unless it has ended or was told before.
+    /// Cancels an attempt, unless it has ended or is already being cancelled.
     mutating func cancelSubtask(at position: Int, _ effects: inout [Effect]) {
         guard !self.subtasks[position].hasEnded, self.subtasks[position].state != .cancelling else { return }
         self.subtasks[position].state = .cancelling
         effects.append(.cancel(self.subtasks[position].current))
     }
 
-    /// Starts the attempts that a failure made necessary.
+    /// Starts the attempts that a failure has made necessary.
     ///
-    /// With a pipelined exchange all subtasks form one region, and all of them start again. Without one each is a region of its own.
+    /// With a pipelined exchange, all subtasks form one region and restart together. Without an exchange, each subtask
+    /// is its own region.
     mutating func restart(_ effects: inout [Effect]) {
         guard !self.storesShuffle else { return self.restartStored(&effects) }
         let isWhole = self.stages.count > 1
@@ -235,7 +240,9 @@ extension BatchCoordinator {
         self.schedule(positions, &effects)
     }
 
-    /// Begins the next attempt at each of these; consumers first, so that what is sent finds somebody.
+    /// Starts the next attempt of each of these subtasks.
+    ///
+    /// Consumers start first, so that every record has a receiver.
     mutating func schedule(_ positions: [Int], _ effects: inout [Effect]) {
         let ordered = positions.sorted { left, right in
             let stages = (self.subtasks[left].id.stage, self.subtasks[right].id.stage)
@@ -249,7 +256,7 @@ extension BatchCoordinator {
 }
 
 extension SubtaskLife {
-    /// Goes over to the next attempt, which knows nothing of earlier ones.
+    /// Advances to the next attempt, which inherits no state from earlier ones.
     fileprivate mutating func begin() {
         var next = SubtaskLife(id: self.id, readsSplits: self.readsSplits)
         next.attempt = self.state == nil ? self.attempt : self.newest.next()

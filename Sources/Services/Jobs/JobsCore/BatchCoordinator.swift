@@ -1,56 +1,60 @@
 package import CoreTypes
 package import JobPlan
 
-/// The life of one job: which attempts run, who reads which split, when sinks are committed or aborted.
+/// The state machine of one batch job, which decides which attempts run, which attempt reads each split, and when sinks
+/// are committed or aborted.
 ///
-/// ``step(_:)`` never blocks and reads no clock, file or socket; equal inputs give equal effects.
+/// ``step(_:)`` never blocks and reads no clock, file or socket. Equal inputs produce equal effects.
 ///
 /// ## Order of calls
-/// `splitsEnumerated` once, then `sinksPrepared` in answer to `prepareSinks`; from then on workers report, and every
-/// `commitSinks` and `abortSinks` is answered once. `cancelRequested` may come at any time, any number of times.
+/// Pass `splitsEnumerated` once, then `sinksPrepared` in response to `prepareSinks`. After that, pass the reports of
+/// workers, and respond
+/// once to every `commitSinks` and `abortSinks`. `cancelRequested` may be passed at any time and any number of times.
 ///
-/// - Important: Perform effects in array order. `commitSinks` comes only when every subtask has finished, and
-///   `abortSinks` only when none runs any more, so that nobody writes into what is being committed or removed.
+/// - Important: Perform effects in array order. `commitSinks` is emitted only when every subtask has finished, and
+///   `abortSinks` only when none is running, so that no subtask writes to output that is being committed or removed.
 package struct BatchCoordinator: Sendable {
     package let job: JobID
     package let configuration: CoordinationConfiguration
     package internal(set) var state = JobState.created
 
-    /// Why the job failed, or last started again.
+    /// The failure that ended the job or caused its last restart.
     package internal(set) var failure: JobFailure?
 
     let stages: [StageShape]
 
-    /// On which worker each attempt runs.
+    /// The assignment of attempts to workers.
     let placement: WorkerPlacement
 
-    /// Stage by stage, in the order of their indices.
+    /// The subtasks, ordered by stage and then by index.
     var subtasks: [SubtaskLife]
     var splits: SplitPool
     var restartCount = 0
 
-    /// Whether sinks were told to remove their output.
+    /// Whether `abortSinks` has been emitted.
     var isAborting = false
 
-    /// How many processes were lost at each place.
+    /// The number of processes that were lost while working on each split or subtask.
     var lossCounts: [WorkPlace: Int] = [:]
 
-    /// Where the shuffle is stored: what there is of it.
+    /// The outputs of a stored shuffle.
     var outputs = OutputTable()
 
-    /// Second attempts at slow subtasks behind the shuffle, by the positions of those; whoever finishes first counts.
+    /// The speculative copies of slow downstream subtasks, by subtask position.
+    ///
+    /// The attempt that finishes first wins.
     var speculative: [Int: SubtaskLife] = [:]
 
-    /// Attempts of which another one counts, until they have stopped.
+    /// The attempts that another attempt has superseded and that have not stopped yet.
     var retired: Set<SubtaskAttempt> = []
 
-    /// Milliseconds since the job began, as far as anybody has said.
+    /// The last reported time, in milliseconds since the job started.
     var now: Int64 = 0
 
-    /// What readers have stored so far, and how long that took all of them together.
+    /// The weight of the splits that readers have stored so far, and the total time that they took.
     var stored = (weightBytes: Int64(0), milliseconds: Int64(0))
 
-    /// How many subtasks behind the shuffle have finished, and how long that took all of them together.
+    /// The number of downstream subtasks that have finished, and the total time that they took.
     var reduced = (count: Int64(0), milliseconds: Int64(0))
 
     package init(
@@ -132,14 +136,14 @@ package struct BatchCoordinator: Sendable {
         )
     }
 
-    /// The newest attempt at a subtask and where it is; nil before the job runs.
+    /// Returns the newest attempt of a subtask and its state, or nil before the job runs.
     package func attempt(of subtask: SubtaskID) -> (attempt: SubtaskAttempt, state: AttemptState)? {
         let life = self.subtasks[self.position(of: subtask)]
         guard let state = life.state else { return nil }
         return (life.current, state)
     }
 
-    /// Whether what an attempt does may be a part of the job's result.
+    /// Whether the output of an attempt may become part of the job's result.
     package func mayCount(_ attempt: SubtaskAttempt) -> Bool {
         let position = self.position(of: attempt.subtask)
         let lives = [self.subtasks[position], self.speculative[position]].compactMap(\.self)
@@ -164,32 +168,37 @@ struct SubtaskLife: Sendable {
     let readsSplits: Bool
     var attempt = AttemptNumber.first
 
-    /// The last number that an attempt at the subtask was given, copies among them.
+    /// The highest attempt number that has been assigned to the subtask, including copies.
     var newest = AttemptNumber.first
 
-    /// Nil before the first attempt.
+    /// The state of the attempt, or nil before the first attempt.
     var state: AttemptState?
 
-    /// Splits assigned to the attempt that it hasn't finished, in the order in which it reads them.
+    /// The assigned splits that the attempt has not finished, in reading order.
     var openSplits: [SplitID] = []
 
     /// Whether the attempt knows that there are no more splits.
     var hasSplitsEnd = false
 
-    /// Where the shuffle is stored: splits that it has finished since it stored something.
+    /// The splits that the attempt has finished since it last stored an output.
+    ///
+    /// Used only with a stored shuffle.
     private(set) var readSplits: [SplitID] = []
     private(set) var readWeightBytes: Int64 = 0
 
-    /// When it was given the first split since then; of one behind the shuffle, when it started.
+    /// The time at which a reader was assigned its first split since its last store, or at which a downstream subtask
+    /// started.
     var beganAt: Int64 = 0
 
-    /// Whether its request for splits waits for an answer.
+    /// Whether the attempt's request for splits is waiting for a response.
     var isIdle = false
 
-    /// The subtask whose splits it reads beside it; whoever has stored them first counts.
+    /// The subtask whose splits this attempt reads speculatively.
+    ///
+    /// The attempt that stores them first wins.
     var original: SubtaskID?
 
-    /// Whether it has all that comes to it.
+    /// Whether the attempt has received all of its input.
     var hasInput = false
 
     init(id: SubtaskID, readsSplits: Bool) {
@@ -202,7 +211,7 @@ struct SubtaskLife: Sendable {
         self.readWeightBytes += weightBytes
     }
 
-    /// What was read is stored, or somebody else's.
+    /// Clears the finished splits after they have been stored or reassigned.
     mutating func forgetRead() {
         self.readSplits = []
         self.readWeightBytes = 0

@@ -1,26 +1,28 @@
 internal import CoreTypes
 
-/// What holds a batch job up: a pure judgement of its figures.
+/// A diagnosis of what slows a batch job down, computed purely from its metrics.
 package struct BatchDiagnosis: Hashable, Sendable {
     package enum Verdict: Hashable, Sendable {
-        /// No record was read yet.
+        /// No record has been read yet.
         case starting
-        /// One subtask of so many got this share of the records.
+        /// One of `count` subtasks received this percentage of the records.
         case uneven(operator: String, subtask: Int64, count: Int64, percent: Int64)
-        /// The map waits for what it reads.
+        /// The map is waiting for its input.
         case slowInput(busyPercent: Int64)
-        /// So much didn't fit in memory.
+        /// This many bytes did not fit in memory.
         case spilling(bytes: Int64)
         case nothingAmiss
     }
 
-    /// The most important first; never empty.
+    /// The verdicts, most important first.
+    ///
+    /// The list is never empty.
     package let verdicts: [Verdict]
 
-    /// A map that is at work for less of the time waits for its input.
+    /// The busy percentage below which a map is considered to be waiting for input.
     private static let busyLimit: Int64 = 50
 
-    /// Nothing is said of how busy one is that has just begun.
+    /// The warm-up period during which the busy percentage is not evaluated.
     private static let warmingMilliseconds: Int64 = 5_000
 
     package init(_ status: BatchStatus) {
@@ -29,14 +31,14 @@ package struct BatchDiagnosis: Hashable, Sendable {
             return
         }
         var found: [Verdict] = []
-        // Which subtask reads a split is nobody's fault: only keys can't go elsewhere.
+        // Skip the map: its splits are assigned freely, whereas keys are bound to a subtask.
         for known in status.operators.dropFirst() {
             guard let uneven = known.uneven, let count = known.subtaskCount else { continue }
             found.append(
                 .uneven(operator: known.name, subtask: uneven.subtask, count: count, percent: uneven.percent)
             )
         }
-        // Where there are fewer splits than subtasks, some have nothing to do.
+        // If there are fewer splits than subtasks, some subtasks are idle anyway.
         if let map = status.operators.first, map.busyPercent < Self.busyLimit,
             status.elapsedMilliseconds >= Self.warmingMilliseconds,
             status.splitCount - status.finishedSplitCount >= map.subtaskCount ?? .max
@@ -57,7 +59,7 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
         }
     }
 
-    /// What it is, what follows from it, and what can be done.
+    /// The finding, its consequence and a possible remedy.
     package var description: String {
         switch self {
         case .starting: "it has read nothing yet: its workers are being started, or its input is being listed"

@@ -1,39 +1,44 @@
-/// What is known of a running batch job at a moment: what its view shows, and what ``BatchDiagnosis`` judges.
+/// A snapshot of a running batch job, which its view displays and ``BatchDiagnosis`` evaluates.
 ///
-/// Nodes tell it each other as JSON. What is added later is optional, so that versions of Weir can read each other's.
+/// Nodes exchange it as JSON. Fields that are added later must be optional, so that different versions of Weir stay
+/// compatible.
 package struct BatchStatus: Hashable, Sendable, Codable {
     package var job: String
     package var state: String
 
-    /// What they are called: patterns, a path.
+    /// The names of the input and the output, such as patterns or a path.
     package var input = ""
     package var output = ""
 
-    /// Milliseconds since 1970 at which this was so, and since the job began.
+    /// The time of the snapshot in milliseconds since 1970.
+    ///
+    /// `elapsedMilliseconds` is the time since the job started.
     package var writtenAt: Int64 = 0
     package var elapsedMilliseconds: Int64 = 0
     package var splitCount: Int64 = 0
     package var finishedSplitCount: Int64 = 0
 
-    /// Of the input as it lies on disk, and how much of that was read.
+    /// The size of the input on disk.
+    ///
+    /// `inputBytes` is the part that has been read.
     package var totalBytes: Int64 = 0
     package var inputBytes: Int64 = 0
     package var inputRecords: Int64 = 0
     package var outputRecords: Int64 = 0
 
-    /// In the last seconds.
+    /// The rates over the last few seconds.
     package var inputPerSecond: Int64 = 0
     package var inputBytesPerSecond: Int64 = 0
     package var outputPerSecond: Int64 = 0
 
-    /// What didn't fit in memory.
+    /// The number of bytes that did not fit in memory.
     package var spilledBytes: Int64 = 0
     package var rejectedRecords: Int64 = 0
 
-    /// How often subtasks began again, as a worker was lost.
+    /// The number of subtask restarts caused by lost workers.
     package var restartCount: Int64 = 0
 
-    /// The map first.
+    /// The operators, starting with the map.
     package var operators: [OperatorStatus] = []
 
     package init(job: String, state: String) {

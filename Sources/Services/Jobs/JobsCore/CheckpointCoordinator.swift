@@ -1,27 +1,32 @@
-/// When a stream takes checkpoints, and which of them exist: a pure core, times in milliseconds of a clock that never goes
-/// back.
+/// A pure state machine that decides when a stream takes checkpoints and tracks which of them exist.
+///
+/// Times are in milliseconds of a monotonic clock.
 ///
 /// ## Order of calls
-/// Any inputs in any order; `acknowledged`, `stored` and `storeFailed` of a checkpoint that was given up are ignored.
+/// Inputs may be passed in any order. `acknowledged`, `stored` and `storeFailed` are ignored for an abandoned
+/// checkpoint.
 ///
 /// Source: Carbone et al., "Lightweight asynchronous snapshots for distributed dataflows", 2015.
 package struct CheckpointCoordinator: Sendable {
     package struct Configuration: Hashable, Sendable {
-        /// From the start of one checkpoint to the start of the next; nil: only when somebody asks.
+        /// The time from the start of one checkpoint to the start of the next, or nil to take checkpoints only on
+        /// request.
         package var interval: Int64? = 10_000
 
-        /// A checkpoint that isn't complete by then is given up.
+        /// The time after which an incomplete checkpoint is abandoned.
         package var timeout: Int64 = 600_000
 
-        /// A checkpoint whose parts haven't all come by then overtakes what is on its way between subtasks, and holds it.
+        /// The time after which a checkpoint with missing parts becomes unaligned: it overtakes the records in flight
+        /// between subtasks and includes them.
         ///
-        /// The largest number: it always waits.
+        /// With the maximum value, checkpoints always stay aligned.
         package var alignmentTimeout: Int64 = 10_000
 
-        /// From the end of one to the start of the next at least, so that a job whose checkpoints take long does other work.
+        /// The minimum time from the end of one checkpoint to the start of the next, so that a job with slow
+        /// checkpoints still makes progress.
         package var minimumPause: Int64 = 0
 
-        /// Complete checkpoints that are kept; at least 1.
+        /// The number of complete checkpoints to retain, at least 1.
         package var retainedCount = 3
 
         package init() {}
@@ -29,35 +34,39 @@ package struct CheckpointCoordinator: Sendable {
 
     package enum Input: Hashable, Sendable {
         case tick(now: Int64)
-        /// Somebody wants one now: a savepoint, or the last before the end.
+        /// A checkpoint is requested now, either a savepoint or the last one before the end.
         case requested(now: Int64)
-        /// The stream is to stop behind a last checkpoint.
+        /// The stream must stop after a final checkpoint.
         case stopRequested(now: Int64)
-        /// A subtask's part has come.
+        /// A subtask's part has arrived.
         case acknowledged(Int64, subtask: Int)
-        /// The checkpoint is on disk as a whole.
+        /// The checkpoint has been completely written to disk.
         case stored(Int64, now: Int64)
         case storeFailed(Int64, now: Int64)
     }
 
     package enum Effect: Hashable, Sendable {
-        /// Tell every reading subtask to begin it.
+        /// Tell every reading subtask to start the checkpoint.
         case trigger(Int64)
-        /// The same, and they read nothing behind it: it is the last.
+        /// Tell every reading subtask to start the final checkpoint and to read nothing after it.
         case triggerLast(Int64)
-        /// Tell every subtask to let it overtake what is on its way.
+        /// Tell every subtask to let the checkpoint overtake the records in flight.
         case unalign(Int64)
-        /// All parts have come: write it.
+        /// Write the checkpoint, since all of its parts have arrived.
         case store(Int64)
-        /// It exists from now on: deliver what belongs to it.
+        /// Deliver the output of the checkpoint, which is now complete.
         case complete(Int64)
-        /// Forget its parts.
+        /// Discard the parts of the checkpoint.
         case abandon(Int64, AbandonReason)
-        /// Remove it: newer ones are enough.
+        /// Remove the checkpoint, since enough newer ones exist.
         case remove(Int64)
-        /// The last one exists: end every reading subtask. Comes once.
+        /// End every reading subtask, since the final checkpoint is complete.
+        ///
+        /// Emitted once.
         case stop
-        /// No last one can be written: end as after a crash, and go on from the newest. Comes once.
+        /// End as if crashed, since no final checkpoint can be written.
+        ///
+        /// The stream later resumes from the newest checkpoint. Emitted once.
         case failStop
     }
 
@@ -72,7 +81,9 @@ package struct CheckpointCoordinator: Sendable {
         var missing: Set<Int>
         var isStoring = false
 
-        /// Whether it waits for what is on its way: somebody asked for it, who may want to go on at another parallelism.
+        /// Whether the checkpoint must stay aligned.
+        ///
+        /// A requested checkpoint does, because it may be restored with a different parallelism.
         let staysAligned: Bool
         var isUnaligned = false
     }
@@ -87,21 +98,27 @@ package struct CheckpointCoordinator: Sendable {
     private var isRequested = false
     private var stopping = Stopping.no
 
-    /// Since when no last checkpoint could be written.
+    /// The time of the first failure to write the final checkpoint.
     private var stopFailsSince: Int64?
 
-    /// Milliseconds for which a last checkpoint is tried again: a service manager waits longer before it ends a process by force.
+    /// The time in milliseconds for which the final checkpoint is retried.
+    ///
+    /// Service managers wait longer than this before they kill a process.
     package static let stopPatience: Int64 = 10_000
 
     private enum Stopping {
         case no
-        /// Behind a last checkpoint, whose number isn't known before it begins; one that is given up is taken again.
+        /// The stream stops after a final checkpoint, whose number is nil until it starts.
+        ///
+        /// If that checkpoint is abandoned, another is taken.
         case behind(Int64?)
         case stopped
     }
 
-    /// A checkpoint has `subtaskCount` parts; `retained` are the complete ones that exist, oldest first, and `lastNumber` is
-    /// the largest number that was ever used, also by one that was given up.
+    /// Creates a coordinator for checkpoints with `subtaskCount` parts.
+    ///
+    /// `retained` lists the existing complete checkpoints, oldest first. `lastNumber` is the highest number ever used,
+    /// including by abandoned checkpoints.
     package init(configuration: Configuration, subtaskCount: Int, retained: [Int64] = [], lastNumber: Int64 = 0) {
         precondition(subtaskCount >= 1 && configuration.retainedCount >= 1, "a checkpoint has parts, and one is kept")
         self.configuration = configuration
@@ -113,30 +130,29 @@ package struct CheckpointCoordinator: Sendable {
     /// The number of the checkpoint that is being taken.
     package var pendingNumber: Int64? { self.pending?.number }
 
-    /// The number that the next one will have.
+    /// The number of the next checkpoint.
     package var upcomingNumber: Int64 { self.nextNumber }
 
-    /// The newest complete one.
+    /// The number of the newest complete checkpoint.
     package var newest: Int64? { self.retained.last }
 
-    /// Whether it is the last one before a stop: a savepoint.
+    /// Whether this is the final checkpoint before a stop, which is a savepoint.
     package func isLast(_ number: Int64) -> Bool {
         if case .behind(number) = self.stopping { return true }
         return false
     }
 
-    /// Numbers up to this one were used, wherever.
+    /// Marks all numbers up to and including `number` as used.
     package mutating func skipNumbers(through number: Int64) { self.nextNumber = max(self.nextNumber, number + 1) }
 
-    /// A number for the checkpoint at the end of the input, which is written without a barrier.
+    /// Allocates a number for the checkpoint at the end of the input, which is written without a barrier.
     package mutating func takeNumber() -> Int64 {
         defer { self.nextNumber += 1 }
         return self.nextNumber
     }
 
-    /// The checkpoint at the end of the input exists, and what belongs to it was delivered.
-    ///
-    /// - Returns: Those that are removed for it.
+    /// Records that the checkpoint at the end of the input is complete and its output delivered, and returns the
+    /// checkpoints to remove.
     package mutating func ended(_ number: Int64) -> [Int64] { self.retain(number) }
 
     package mutating func step(_ input: Input) -> [Effect] {
@@ -161,7 +177,7 @@ package struct CheckpointCoordinator: Sendable {
 
     private mutating func tick(_ now: Int64) -> [Effect] {
         if let pending = self.pending {
-            // One that is being written isn't given up: what is on disk then must be known.
+            // A checkpoint that is being written is never abandoned, because the contents of the disk must stay known.
             guard !pending.isStoring else { return [] }
             if now - pending.startedAt >= self.configuration.timeout {
                 return self.abandon(pending.number, .timeout, now)
@@ -174,7 +190,8 @@ package struct CheckpointCoordinator: Sendable {
             guard self.isRequested || self.isDue(now) else { return [] }
             return [.trigger(self.begin(now))]
         case .behind:
-            // One that was under way when the stop was asked for isn't the last: records were read behind it.
+            // A checkpoint that was in progress when the stop was requested cannot be the final one, because records
+            // were read after it.
             let number = self.begin(now)
             self.stopping = .behind(number)
             return [.triggerLast(number)]
@@ -212,7 +229,7 @@ package struct CheckpointCoordinator: Sendable {
     }
 
     private mutating func complete(_ number: Int64, _ now: Int64) -> [Effect] {
-        // Nothing was stored that nobody was told to store.
+        // Ignore a report about a checkpoint for which `store` was never emitted.
         guard self.pending?.number == number, self.pending?.isStoring == true else { return [] }
         self.pending = nil
         self.lastEnd = now
@@ -225,7 +242,7 @@ package struct CheckpointCoordinator: Sendable {
         return effects
     }
 
-    /// - Returns: Those that are too many then, oldest first.
+    /// Retains a checkpoint, and returns those that now exceed the limit, oldest first.
     private mutating func retain(_ number: Int64) -> [Int64] {
         self.retained.append(number)
         let surplus = max(0, self.retained.count - self.configuration.retainedCount)

@@ -1,59 +1,75 @@
-/// How a job is coordinated.
+/// The settings of a batch job's coordinator.
 package struct CoordinationConfiguration: Hashable, Sendable {
-    /// How often a job may start again after a failure; not negative.
+    /// The maximum number of restarts after failures.
     ///
-    /// Default: 0, so that a local run shows an error at once. A failure with the cause `userError` or `permanent`
-    /// never restarts a job.
+    /// It must not be negative.
+    ///
+    /// The default is 0, so that a local run reports an error immediately. A failure with the cause `userError` or
+    /// `permanent` never restarts a job.
     package var restartLimit = 0
 
-    /// How many worker processes may be lost at the same place of a job, until it is given up; positive.
+    /// The number of worker processes that may be lost on the same split or subtask before the job fails.
     ///
-    /// A record that ends a process ends the next one too.
+    /// It must be positive.
+    ///
+    /// A record that crashes one process also crashes the next.
     package var lossLimit = 3
 
-    /// Splits are handed out in groups until a group weighs this much; positive.
+    /// The weight up to which splits are grouped for assignment.
     ///
-    /// Thousands of small files then cost few requests, and a large split is a group of its own.
+    /// It must be positive.
+    ///
+    /// Thousands of small files then need few requests, and a large split forms its own group.
     package var groupWeightBytes: Int64 = 8 << 20
 
-    /// The most splits in a group; positive.
+    /// The maximum number of splits in a group.
+    ///
+    /// It must be positive.
     package var groupCountLimit = 64
 
     package var splitOrder = SplitOrder.largestFirst
 
     package var shuffle = Shuffle.pipelined
 
-    /// Whether a map makes the same of the same records each time, and leaves nothing but its output.
+    /// Whether the map is deterministic and has no side effects.
     ///
-    /// Where it doesn't, every subtask starts again with one that failed, although the shuffle is stored.
+    /// If not, all subtasks restart when one fails, even with a stored shuffle.
     package var isRepeatable = true
 
-    /// How many worker processes run the job.
+    /// The number of worker processes that run the job.
     package var workerCount = 1
 
-    /// A reader stores what it has made of so much, or of what it read in so many milliseconds: more isn't lost with it.
+    /// The input weight after which a reader stores its output.
+    ///
+    /// It also stores after `outputMilliseconds`. These limits bound the work that is lost with a reader.
     package var outputWeightBytes: Int64 = 1 << 30
     package var outputMilliseconds: Int64 = 20_000
 
-    /// A reader is slow that needs so many times as long as the others do, and so many milliseconds more.
+    /// The threshold for slow readers.
+    ///
+    /// A reader is slow if it takes longer than this multiple of the usual time plus `slowMilliseconds`.
     package var slowFactor: Int64 = 2
     package var slowMilliseconds: Int64 = 3_000
 
     package init() {}
 
-    /// How records get from the map to the subtasks behind the shuffle.
+    /// The method by which records get from the map to the downstream subtasks.
     package enum Shuffle: String, Hashable, Sendable {
-        /// They are sent as they are made: both run at the same time, and start again together.
+        /// Records are sent as they are produced.
+        ///
+        /// Both stages run concurrently and restart together.
         case pipelined
-        /// They are stored where they are made, and sent when all are there: what is lost is made again, and nothing else.
+        /// Records are stored where they are produced, and sent once all are available.
+        ///
+        /// Only lost outputs are recomputed.
         case stored
     }
 
-    /// Which splits are handed out first.
+    /// The order in which splits are assigned.
     package enum SplitOrder: String, Hashable, Sendable {
-        /// Subtasks then end at about the same time.
+        /// The largest splits first, so that the subtasks finish at about the same time.
         case largestFirst
-        /// As the source listed them.
+        /// The order in which the source listed the splits.
         case enumeration
     }
 }

@@ -1,14 +1,19 @@
-/// Whether a delivery that failed is tried again, and when: a pure value, times in milliseconds of a clock that never goes back.
+/// The retry policy for a failed delivery.
 ///
-/// Outside systems refuse much that they take a moment later. The marker of a delivery makes it safe to repeat.
+/// It is a pure value whose times are in milliseconds of a monotonic clock.
+///
+/// External systems often reject a request that they accept a moment later. The marker of a delivery makes it safe to
+/// retry.
 package struct DeliveryPatience: Hashable, Sendable {
-    /// How long a checkpoint's output is tried to be delivered before the stream fails.
+    /// The time for which the delivery of a checkpoint's output is retried before the stream fails.
     package static let limit: Int64 = 15 * 60_000
 
-    /// The same from the first failure on that comes when the stream is to stop: what waits is delivered when it goes on.
+    /// The retry time while the stream is stopping, measured from the first failure in that state.
+    ///
+    /// Pending output is delivered when the stream resumes.
     package static let limitWhenStopping: Int64 = 60_000
 
-    /// Pauses double up to this.
+    /// The upper limit of the exponential backoff.
     package static let longestPause: Int64 = 60_000
 
     private let begunAt: Int64
@@ -19,9 +24,8 @@ package struct DeliveryPatience: Hashable, Sendable {
         self.begunAt = now
     }
 
-    /// An attempt has failed with an error that may pass, and that asks for a pause of this length at least.
-    ///
-    /// - Returns: How long to wait before the next attempt; nil: there is none.
+    /// Records a transient failure that requires a delay of at least `pause`, and returns the delay before the next
+    /// attempt, or nil to stop retrying.
     package mutating func pause(_ pause: Int64, now: Int64, isStopping: Bool) -> Int64? {
         if isStopping { self.stoppingSince = self.stoppingSince ?? now }
         self.failureCount += 1

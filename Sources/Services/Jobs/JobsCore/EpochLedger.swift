@@ -1,16 +1,19 @@
-/// What sinks wrote in each epoch, until a checkpoint exists that it belongs to.
+/// The output that sinks wrote in each epoch, held until a complete checkpoint covers it.
 ///
-/// What an epoch wrote whose checkpoint was given up belongs to the next one that completes: nobody will write it again.
+/// If an epoch's checkpoint is abandoned, its output belongs to the next complete checkpoint, because it will not be
+/// written again.
 package struct EpochLedger<Output: Sendable>: Sendable {
     private var epochs: [Int64: [Output]] = [:]
 
-    /// Of checkpoints that were given up, in the order they were.
+    /// The output of abandoned checkpoints, in the order in which they were abandoned.
     private var carried: [Output] = []
     private var settled: Int64 = 0
 
     package init() {}
 
-    /// Adds what a part of a checkpoint wrote; one that comes after its checkpoint was given up is carried over.
+    /// Adds the output of one part of a checkpoint.
+    ///
+    /// It is carried over if the checkpoint has already been abandoned.
     package mutating func add(_ outputs: [Output], of checkpoint: Int64) {
         if checkpoint <= self.settled {
             self.carried += outputs
@@ -19,23 +22,23 @@ package struct EpochLedger<Output: Sendable>: Sendable {
         }
     }
 
-    /// What a checkpoint makes visible: its own, behind what was carried over.
+    /// Returns the output that a checkpoint makes visible: the carried-over output, followed by its own.
     package func outputs(of checkpoint: Int64) -> [Output] { self.carried + (self.epochs[checkpoint] ?? []) }
 
-    /// A checkpoint exists: what it holds is its own from then on.
+    /// Records that a checkpoint is complete and now owns its output.
     package mutating func complete(_ checkpoint: Int64) {
         self.carried = []
         self.epochs[checkpoint] = nil
         self.settled = max(self.settled, checkpoint)
     }
 
-    /// A checkpoint was given up.
+    /// Carries the output of an abandoned checkpoint over to the next one.
     package mutating func abandon(_ checkpoint: Int64) {
         self.carried += self.epochs.removeValue(forKey: checkpoint) ?? []
         self.settled = max(self.settled, checkpoint)
     }
 
-    /// What no checkpoint holds: of those that were given up, and of one that never completed.
+    /// The output that no complete checkpoint covers, because its checkpoint was abandoned or never completed.
     package var remainder: [Output] {
         self.carried + self.epochs.sorted { $0.key < $1.key }.flatMap(\.value)
     }

@@ -1,16 +1,18 @@
-/// A few figures of a running stream or batch job in the last hour, for plots, and the newest checkpoints of a stream.
+/// A time series of a few metrics of a running stream or batch job over the last hour, for plots.
+///
+/// For a stream, it also lists the newest checkpoints.
 package struct FigureSeries: Hashable, Sendable, Codable {
-    /// How it was doing in a period.
+    /// The metrics of one period.
     package struct Point: Hashable, Sendable, Codable {
-        /// Milliseconds since 1970 at which the period ended.
+        /// The end of the period in milliseconds since 1970.
         package var at: Int64
         package var inputPerSecond: Int64
         package var outputPerSecond: Int64
 
-        /// At its end; nil where nobody knows.
+        /// The number of unread records at the end of the period, or nil if unknown.
         package var lagRecords: Int64?
 
-        /// By how many milliseconds event time was behind the clock, at its end.
+        /// The lag of event time in milliseconds at the end of the period.
         package var timeLag: Int64?
     }
 
@@ -20,26 +22,30 @@ package struct FigureSeries: Hashable, Sendable, Codable {
         /// Milliseconds since 1970.
         package let at: Int64
 
-        /// How long it took, and its size on disk.
+        /// The duration of the checkpoint.
+        ///
+        /// `bytes` is its size on disk.
         package let milliseconds: Int64?
         package let bytes: Int64?
     }
 
-    /// The stream or the batch job.
+    /// The name of the stream or batch job.
     package let job: String
 
-    /// The oldest first.
+    /// The points, oldest first.
     package private(set) var points: [Point] = []
     package private(set) var checkpoints: [Checkpoint] = []
 
-    /// Of the period that isn't over.
+    /// The samples of the current period.
     private var open: [Point] = []
 
     private static let periodMilliseconds: Int64 = 10_000
     private static let pointsLimit = 360
     private static let checkpointsLimit = 20
 
-    /// Whoever notes more often in a period is heard as often.
+    /// The maximum number of samples per period.
+    ///
+    /// Further samples are left out of the average.
     private static let openLimit = 100
 
     private enum CodingKeys: String, CodingKey { case job, points, checkpoints }
@@ -78,7 +84,7 @@ package struct FigureSeries: Hashable, Sendable, Codable {
         )
     }
 
-    /// Takes how it was doing at a moment; the same moment counts once.
+    /// Adds a sample, ignoring it unless it is newer than the previous one.
     private mutating func note(_ point: Point) {
         guard point.at > self.open.last?.at ?? self.points.last?.at ?? .min else { return }
         if self.open.count < Self.openLimit { self.open.append(point) }

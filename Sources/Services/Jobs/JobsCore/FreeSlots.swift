@@ -1,8 +1,10 @@
 package import CoreTypes
 
-/// How many slots the streams of a cluster leave free on each node: fewer than none where they have more than there are.
+/// The number of slots that the cluster's streams leave free on each node.
 ///
-/// Workers of batch jobs don't count, as they have soon ended.
+/// The number is negative if a node is oversubscribed.
+///
+/// Workers of batch jobs are not counted, because they are short-lived.
 package struct FreeSlots: Hashable, Sendable {
     package var counts: [ReplicaID: Int]
 
@@ -10,14 +12,16 @@ package struct FreeSlots: Hashable, Sendable {
 
     private func count(of node: ReplicaID) -> Int { self.counts[node] ?? 0 }
 
-    /// The node with the most; `seed` chooses among equals.
+    /// Returns the node with the most free slots.
+    ///
+    /// `seed` breaks ties.
     func best(of nodes: [ReplicaID], seed: UInt64) -> ReplicaID? {
         guard let most = nodes.map({ self.count(of: $0) }).max() else { return nil }
         let equals = nodes.filter { self.count(of: $0) == most }
         return equals[Int(seed % UInt64(equals.count))]
     }
 
-    /// Whether one of the others would still have more than a node has when something has moved there.
+    /// Whether moving one worker from `node` to one of the `others` would improve the balance.
     func isWorthLeaving(_ node: ReplicaID, for others: [ReplicaID]) -> Bool {
         others.contains { self.count(of: $0) - self.count(of: node) >= 2 }
     }

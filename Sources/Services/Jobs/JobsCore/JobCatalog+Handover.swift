@@ -5,13 +5,13 @@ package import CoreTypes
 /// The predecessor stays open for all of that time, so that it can resume. At most one of the two jobs has a valid run.
 /// See `docs/decisions/0087-a-replaced-job-is-suspended-until-its-successor-runs.md`.
 package enum Handover: String, Hashable, Sendable {
-    /// The predecessor is taking its last checkpoint, and the new job waits.
+    /// The predecessor is taking its final checkpoint, and the new job is waiting.
     case stopping
 
     /// The predecessor has stopped and released its sinks, and the new job may start.
     case starting
 
-    /// The predecessor was lost while it stopped, so its worker may hold the sinks for some more seconds.
+    /// The predecessor was lost while it was stopping, so its worker may hold the sinks for a few more seconds.
     case recovering
 }
 
@@ -21,13 +21,13 @@ extension JobSubmission {
 }
 
 extension JobCatalog {
-    /// The version of the jobs service that has handovers, and programs with both streams and actors.
+    /// The version of the jobs service that introduced handovers and programs with both streams and actors.
     package static let handoverVersion = 2
 
     /// The manager of a job that resumes after a rollback; as with ``nobody``, the leader starts its next run.
     package static let resumed = ReplicaID(node: 0, incarnation: 1)
 
-    /// The jobs that must take a last checkpoint and stop for their replacements.
+    /// The jobs that must take a final checkpoint and stop for their replacements.
     package var stoppingJobs: Set<UInt64> {
         Set(self.jobs.lazy.filter { $0.handover == .stopping }.map(\.program.predecessor))
     }
@@ -111,7 +111,7 @@ extension JobCatalog {
     private mutating func rollBack(_ place: Int, at index: UInt64) {
         guard self.jobs[place].handover != nil else { return }
         self.jobs[place].handover = nil
-        // They are about to be outdated, so no job may continue from them.
+        // These checkpoints are about to become outdated, so no job may resume from them.
         self.jobs[place].checkpoints = []
         guard let old = self.openPredecessor(of: place) else { return }
         // A run that is still stopping must not end the job.

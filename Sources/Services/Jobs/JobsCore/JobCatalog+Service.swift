@@ -1,7 +1,7 @@
 package import ClusterCore
 
 extension JobCatalog {
-    /// The group whose log makes the catalog.
+    /// The Raft group whose log the catalog is built from.
     package static let group = ".jobs"
 }
 

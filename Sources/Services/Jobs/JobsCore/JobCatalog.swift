@@ -2,10 +2,10 @@ package import ClusterCore
 package import CoreTypes
 import WireFormat
 
-/// The programs that were submitted to a cluster, and what became of them.
+/// The replicated catalog of the programs that were submitted to a cluster and their outcomes.
 ///
-/// Nodes that follow the group run them. A run is a fencing epoch: the index of the entry that began it; what an older run
-/// reports is refused.
+/// Nodes that follow the group run the programs. Each run has a fencing epoch, which is the index of the entry that
+/// started it. Reports from older runs are rejected.
 package struct JobCatalog: StateMachine {
     package struct Job: Hashable, Sendable {
         package enum State: UInt8, Hashable, Sendable {
@@ -18,43 +18,48 @@ package struct JobCatalog: StateMachine {
             package var isTerminal: Bool { self.rawValue >= Self.finished.rawValue }
         }
 
-        /// The index of the entry that submitted it.
+        /// The index of the log entry that submitted the job.
         package let id: UInt64
         package var program: JobSubmission
         package var state = State.submitted
 
-        /// The epoch of its newest run; 0 before the first.
+        /// The epoch of the newest run, or 0 before the first run.
         package var epoch: UInt64 = 0
         package var runCount: UInt32 = 0
         package var isCancelRequested = false
 
-        /// The newest checkpoint of each of its streams, in the order of their names.
+        /// The newest checkpoint of each of the job's streams, sorted by stream name.
         package var checkpoints: [StreamCheckpoint] = []
 
-        /// What people read when it has ended: JSON of its summary, or why it failed.
+        /// The result to show to users after the job has ended: its summary as JSON, or the reason for its failure.
         package var detail = ""
     }
 
-    /// Jobs that are kept; the oldest that have ended go first, and where none has, nothing more is taken.
+    /// The maximum number of jobs in the catalog.
+    ///
+    /// The oldest ended job is evicted first. If no job has ended, submissions are rejected.
     package static let jobsLimit = 1_000
     package static let detailBytesLimit = 64 << 10
 
-    /// Streams of one program.
+    /// The maximum number of streams in one program.
     package static let streamsLimit = 256
 
-    /// Manages runs that their manager has given up: whoever leads takes the job on.
+    /// The placeholder manager of a run that its manager has released.
+    ///
+    /// The leader takes over such a job.
     package static let nobody = ReplicaID(node: 0)
 
-    /// By id, and so in the order in which they came.
+    /// The jobs sorted by ID, which is the order of submission.
     package internal(set) var jobs: [Job] = []
 
     package init() {}
 
     package subscript(id: UInt64) -> Job? { self.place(id).map { self.jobs[$0] } }
 
-    /// The jobs whose state on disk somebody may want: those that haven't finished, and those that one of them goes on from.
+    /// The jobs whose state on disk may still be needed: those that have not finished, and those from which one of them
+    /// resumes.
     package var jobsWithState: [UInt64] {
-        // Of a batch job that has ended, nobody wants what it shuffled.
+        // The shuffle data of a batch job that has ended is no longer needed.
         let own = self.jobs.filter { $0.state != .finished && !($0.state.isTerminal && $0.checkpoints.isEmpty) }
         let homes = own.filter { !$0.state.isTerminal }.flatMap { $0.checkpoints.map(\.job) }
         return Set(own.map(\.id) + homes).sorted()
@@ -78,7 +83,8 @@ package struct JobCatalog: StateMachine {
             guard let place = self.place(id), !self.jobs[place].state.isTerminal, !self.jobs[place].isCancelRequested,
                 !self.isHeld(place)
             else { return .refused }
-            // The new run may end before it has found out for itself where the last one's workers and files were.
+            // Keep the locations of the previous run's workers and files, because the new run may end before it records
+            // its own.
             let (workers, sites) = (self.jobs[place].workers, self.jobs[place].sites)
             self.jobs[place].state = .running
             self.jobs[place].epoch = index
@@ -100,7 +106,7 @@ package struct JobCatalog: StateMachine {
             guard let place = self.place(id, runningIn: epoch), self.jobs[place].add(checkpoint) else {
                 return .refused
             }
-            // Its output becomes visible now, so the predecessor cannot resume any more.
+            // The job's output becomes visible now, so the predecessor can no longer resume.
             self.confirm(place)
             return .done(id)
         case .confirm(let id, let epoch):
@@ -137,12 +143,16 @@ package struct JobCatalog: StateMachine {
         self.place(id).flatMap { self.jobs[$0].epoch == epoch && self.jobs[$0].state == .running ? $0 : nil }
     }
 
-    /// The job that goes on from another and hasn't ended: there is one at most, as both would write the same.
+    /// Returns the active job that resumes from job `id`.
+    ///
+    /// There is at most one, because two would write the same output.
     package func successor(of id: UInt64) -> UInt64? {
         self.jobs.first { $0.program.predecessor == id && !$0.state.isTerminal }?.id
     }
 
-    /// Whoever waits for a job asks for it with each change: that mustn't take longer for every other job that is there.
+    /// Returns the index of a job.
+    ///
+    /// It uses binary search because clients that wait for a job look it up on every change.
     func place(_ id: UInt64) -> Int? {
         var (start, end) = (0, self.jobs.count)
         while start < end {
@@ -154,7 +164,9 @@ package struct JobCatalog: StateMachine {
 
     func job(withKey key: IdempotencyKey?) -> Job? { key.flatMap { key in self.jobs.first { $0.program.key == key } } }
 
-    /// Forgets the oldest job that has ended if the catalog is full; returns false if there is none.
+    /// Evicts the oldest ended job if the catalog is full.
+    ///
+    /// Returns false if it is full and no job has ended.
     mutating func makeRoom() -> Bool {
         guard self.jobs.count >= Self.jobsLimit else { return true }
         guard let oldest = self.jobs.firstIndex(where: \.state.isTerminal) else { return false }
@@ -180,8 +192,9 @@ package struct JobCatalog: StateMachine {
 
     // MARK: Queries
 
-    /// A query is an id, or nothing for all jobs; the answer has the jobs as they are, without the text of their programs
-    /// where all are asked for.
+    /// Returns the job whose ID is in the query.
+    ///
+    /// An empty query returns all jobs, without their program source.
     package func answer(_ query: [UInt8]) -> [UInt8] {
         var reader = ByteReader(query[...])
         var writer = ByteWriter()
@@ -202,7 +215,7 @@ package struct JobCatalog: StateMachine {
         return writer.bytes
     }
 
-    /// The jobs of an answer; nil where it isn't one.
+    /// Decodes the jobs in a query response, or returns nil if the response is malformed.
     package static func jobs(from answer: [UInt8]) -> [Job]? {
         var reader = ByteReader(answer[...])
         var jobs: [Job] = []
@@ -215,7 +228,9 @@ package struct JobCatalog: StateMachine {
 
     // MARK: Snapshots
 
-    /// One job each.
+    /// Returns one part of a snapshot.
+    ///
+    /// Each part holds one job.
     package func part(_ number: Int) -> [UInt8]? {
         guard self.jobs.indices.contains(number) else { return nil }
         var writer = ByteWriter()
@@ -246,10 +261,10 @@ extension JobCatalog.Job {
         for checkpoint in self.checkpoints { checkpoint.append(to: &writer) }
     }
 
-    /// Takes the place of the stream's last one.
+    /// Replaces the stream's previous checkpoint.
     ///
-    /// - Returns: False where it is older, or there are too many streams. The same one may come again: whoever proposed it may not
-    ///   have heard that it is there.
+    /// Returns false if the checkpoint is older or there are too many streams. A duplicate is accepted, because the
+    /// proposer may have missed the acknowledgement.
     fileprivate mutating func add(_ checkpoint: StreamCheckpoint) -> Bool {
         let place = self.checkpoints.firstIndex { $0.stream >= checkpoint.stream } ?? self.checkpoints.count
         if place < self.checkpoints.count, self.checkpoints[place].stream == checkpoint.stream {

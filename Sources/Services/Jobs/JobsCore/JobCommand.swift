@@ -2,39 +2,44 @@ package import ClusterCore
 package import CoreTypes
 import WireFormat
 
-/// A program as it is submitted.
+/// A submitted program with its parameters and settings.
 package struct JobSubmission: Hashable, Sendable {
     package static let sourceBytesLimit = 1 << 20
     package static let nameBytesLimit = 1_024
     package static let parametersLimit = 256
     package static let parameterBytesLimit = 64 << 10
 
-    /// What messages call the program: a file's name.
+    /// The file name by which messages refer to the program.
     package var name: String
     package var source: [UInt8]
 
-    /// Name and value of each that its submitter set, in the order of the names.
+    /// The parameters that the submitter set, sorted by name.
     package var parameters: [(name: String, value: String)]
 
     package var settings: RunSettings
 
-    /// The job from whose checkpoints its streams continue; 0 if there is none.
+    /// The job from whose checkpoints the streams resume, or 0 if there is none.
     package var predecessor: UInt64 = 0
 
-    /// The savepoint that its streams begin from, as each node finds it; empty: none.
+    /// The path of the savepoint from which the streams start, resolved on each node.
+    ///
+    /// Empty if there is none.
     package var savepoint = ""
 
-    /// The one job of the program that is meant, with its options as they were evaluated where it was submitted; empty: the
-    /// program runs as a whole.
+    /// The single job of the program to run, or empty to run the whole program.
+    ///
+    /// `optionValues` holds its options as evaluated by the submitter.
     package var job = ""
     package var optionValues: [UInt8] = []
 
-    /// A submission that comes again with the same key is the same job.
+    /// The idempotency key.
+    ///
+    /// A repeated submission with the same key refers to the same job.
     package var key: IdempotencyKey?
 
     var notes = JobNotes()
 
-    /// Takes the parameters of a program that this one goes on from, but for those that it has itself, and for what Weir notes.
+    /// Inherits the predecessor's parameters, except those that this submission sets itself and Weir's own annotations.
     package mutating func takeParameters(of predecessor: JobSubmission) {
         let known = Set(self.parameters.map(\.name))
         self.parameters += predecessor.parameters.filter { !known.contains($0.name) }
@@ -55,7 +60,9 @@ package struct JobSubmission: Hashable, Sendable {
         self.key = key
     }
 
-    /// Whether it is within the limits: only then can it be read again.
+    /// Whether the submission is within the size limits.
+    ///
+    /// An oversized submission could not be decoded again.
     package var isAcceptable: Bool {
         self.source.count <= Self.sourceBytesLimit && self.optionValues.count <= Self.sourceBytesLimit
             && self.savepoint.utf8.count <= Self.nameBytesLimit
@@ -132,40 +139,46 @@ package struct JobSubmission: Hashable, Sendable {
     }
 }
 
-/// A change of the ``JobCatalog``.
+/// A change to the ``JobCatalog``.
 package enum JobCommand: Hashable, Sendable {
     case submit(JobSubmission)
-    /// A node takes a job on: from here on only this run counts.
+    /// Starts a new run of a job, which supersedes all earlier runs.
     case begin(UInt64)
     case end(UInt64, epoch: UInt64, JobCatalog.Job.State, detail: String)
-    /// Asks whether a run still counts, before it does what can't be taken back: it makes output visible.
+    /// Checks that a run is still current before it makes its output visible, which cannot be undone.
     ///
-    /// `outputs`: By what the next run knows it again, if this one is lost.
+    /// `outputs` lets the next run recognise that output if this run is lost.
     case commit(UInt64, epoch: UInt64, outputs: [String])
     case cancel(UInt64)
-    /// Makes a checkpoint of a stream exist: from here on the job goes on from it.
+    /// Commits a checkpoint of a stream.
+    ///
+    /// From then on, the job resumes from this checkpoint.
     case checkpoint(UInt64, epoch: UInt64, StreamCheckpoint)
-    /// Says who drives a run: it goes on with it whoever leads.
+    /// Records the node that manages a run.
+    ///
+    /// That node keeps the run regardless of which node is the leader.
     case manage(UInt64, epoch: UInt64, ReplicaID)
-    /// Says on which nodes the workers of a run are, by their places, and where its input is.
+    /// Records the nodes of a run's workers, by worker index, and the locations of its input.
     ///
-    /// `sites` are the nodes that have a file, for all files; each of its sets once.
+    /// Each site is the set of nodes that have some input file. Each distinct set is listed once.
     case place(UInt64, epoch: UInt64, [ReplicaID], sites: [[ReplicaID]] = [])
-    /// Says why a run is begun again, or has taken the place of another: for people.
+    /// Records, for display to users, why a run was restarted or has replaced another run.
     ///
-    /// A node of an older version passes over it, and nothing depends on that.
+    /// Nodes of older versions skip this command, which is harmless.
     case restart(UInt64, epoch: UInt64, JobRestart)
     /// Submits a program whose predecessor may still run, unless a job of the same name is newer than `newest`.
     ///
     /// This command and the next one need ``JobCatalog/handoverVersion``.
     case replace(JobSubmission, newest: UInt64)
-    /// Reports that the streams of a replacement run, which ends its predecessor.
+    /// Reports that the streams of a replacement are running, which ends its predecessor.
     case confirm(UInt64, epoch: UInt64)
 
-    /// Workers of a job that one command may have; and nodes of a site, and sites.
+    /// The maximum number of workers in one command.
+    ///
+    /// It also limits the number of sites and of nodes per site.
     package static let workersLimit = 4_096
 
-    /// Outputs of one job: its results, and records that failed.
+    /// The maximum number of outputs of one job, counting its results and its failed records.
     private static let outputsLimit = 16
 
     private enum Tag {
@@ -182,7 +195,7 @@ package enum JobCommand: Hashable, Sendable {
         static let confirm: UInt8 = 11
     }
 
-    /// Of those that this version knows.
+    /// The highest command tag that this version knows.
     static let newestKind = Tag.confirm
 
     package var encoded: [UInt8] {
@@ -304,13 +317,15 @@ package enum JobCommand: Hashable, Sendable {
     }
 }
 
-/// What came of a ``JobCommand``.
+/// The result of a ``JobCommand``.
 package enum JobOutcome: Hashable, Sendable {
-    /// The id of the job, or the epoch of the run that was begun.
+    /// The command succeeded.
+    ///
+    /// The value is the job ID, or the epoch of the run that was started.
     case done(UInt64)
-    /// There is no such job, or it has ended, or another run counts.
+    /// The job does not exist or has ended, or the run has been superseded.
     case refused
-    /// A command of another version.
+    /// The command could not be decoded because another version wrote it.
     case unreadable
 
     package var encoded: [UInt8] {

@@ -36,7 +36,7 @@ package struct JobFootprint: Hashable, Sendable {
     package var subscriptions: [Input] = []
     package var outputs: [Output] = []
 
-    /// Whether the job ends without being cancelled.
+    /// Whether the job ends by itself, without being cancelled.
     package var isFinite = true
 
     package init() {}
@@ -60,7 +60,9 @@ extension JobFootprint.Input {
         }
     }
 
-    /// Whether the pattern may match a file in the directory; the answer is true in case of doubt.
+    /// Whether the pattern may match a file in the directory.
+    ///
+    /// In case of doubt, the result is true.
     private static func pattern(_ pattern: String, reaches directory: String, isRecursive: Bool?) -> Bool {
         let (patterns, names) = (pattern.split(separator: "/"), directory.split(separator: "/"))
         for (pattern, name) in zip(patterns, names) {
@@ -84,7 +86,7 @@ extension JobFootprint.Input {
         return name.hasPrefix(pattern[..<first]) && name.hasSuffix(pattern[last...].dropFirst())
     }
 
-    /// The text with which every match of a regular expression starts.
+    /// Returns the literal text with which every match of a regular expression starts.
     private static func literalPrefix(of expression: String) -> Substring {
         guard !expression.contains("|") else { return "" }
         let prefix = expression.prefix { !".*+?()[]{}\\^$".contains($0) }

@@ -1,4 +1,4 @@
-/// How people name jobs of a cluster: `job-12`.
+/// Conversions between job IDs and the names that users see, such as `job-12`.
 package enum JobName {
     private static let prefix = "job-"
 

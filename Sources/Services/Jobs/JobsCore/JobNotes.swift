@@ -1,11 +1,12 @@
 package import ClusterCore
 package import CoreTypes
 
-/// What Weir itself notes about a job, beside the parameters that its submitter set.
+/// The annotations that Weir itself stores with a job, in addition to the submitter's parameters.
 ///
-/// In the log each note is one more parameter, a name with a text: nodes of older versions read such an entry, keep what they
-/// don't know, and refuse one with other bytes (`docs/decisions/0067-notes-of-a-job-stay-among-its-parameters.md`). No other
-/// code knows these names and texts.
+/// In the log, each annotation is encoded as an additional parameter. Nodes of older versions can read such an entry
+/// and preserve the names that they do not know, whereas they would reject any other encoding
+/// (`docs/decisions/0067-notes-of-a-job-stay-among-its-parameters.md`). No other code depends on these names and
+/// values.
 struct JobNotes: Hashable, Sendable {
     enum Name: String, CaseIterable {
         case labels = "weir.node-labels"
@@ -31,75 +32,79 @@ struct JobNotes: Hashable, Sendable {
 
     var count: Int { self.texts.count }
 
-    /// As the log has them, in the order of their names.
+    /// The annotations as they are stored in the log, sorted by name.
     var parameters: [(name: String, value: String)] {
         Name.allCases.compactMap { name in self.texts[name].map { (name.rawValue, $0) } }
     }
 }
 
 extension JobSubmission {
-    /// The first of some names that no submitter can use: Weir notes something under it.
+    /// Returns the alphabetically first of `names` that is reserved for Weir's annotations.
     package static func reservedName(in names: some Sequence<String>) -> String? {
         names.filter { JobNotes.Name(rawValue: $0) != nil }.min()
     }
 
-    /// Clients of older versions name the trace of their request among the parameters too.
+    /// The parameter in which clients of older versions pass the trace context of their request.
     package static let tracingParameter = JobNotes.Name.trace.rawValue
 
-    /// What its runs get: with the notes, as what an earlier run stored is found by all of them.
+    /// The parameters that are passed to the job's runs.
+    ///
+    /// They include the annotations, because the data that an earlier run stored is looked up by all of them.
     package var runParameters: [String: String] {
         Dictionary(self.loggedParameters.map { ($0.name, $0.value) }) { $1 }
     }
 
-    /// Parameters and notes as the log has them.
+    /// The parameters and annotations as they are stored in the log.
     var loggedParameters: [(name: String, value: String)] {
         (self.parameters + self.notes.parameters).sorted { $0.name < $1.name }
     }
 
-    /// Notes something that can be done without, unless there are too many parameters already.
+    /// Sets an optional annotation, unless the parameter limit has been reached.
     fileprivate mutating func note(_ value: String?, as name: JobNotes.Name) {
         self.notes[name] = nil
         guard self.parameters.count + self.notes.count < Self.parametersLimit else { return }
         self.notes[name] = value
     }
 
-    /// The span that its runs are parts of.
+    /// The parent span of the job's runs.
     package var trace: TraceContext? {
         get { self.notes[.trace].flatMap { TraceContext(traceparent: $0) } }
         set { self.note(newValue?.traceparent, as: .trace) }
     }
 
-    /// What nodes must have for its workers to run on them.
+    /// The labels that a node must have to run the job's workers.
     package var labels: NodeLabels {
         get { self.notes[.labels].flatMap { NodeLabels(text: $0) } ?? NodeLabels() }
         set { self.notes[.labels] = newValue.isEmpty ? nil : newValue.description }
     }
 
-    /// Milliseconds since 1970, by the clock of the node that took it.
+    /// The time of submission in milliseconds since 1970, by the clock of the node that accepted the job.
     package var submittedAt: Int64? {
         get { self.notes[.submittedAt].flatMap { Int64($0) } }
         set { self.note(newValue.map { "\($0)" }, as: .submittedAt) }
     }
 
-    /// When it begins again.
+    /// The job's restart policy.
     package var restart: RestartPolicy {
         get { self.notes[.restart].flatMap { RestartPolicy(text: $0) } ?? RestartPolicy() }
         set { self.notes[.restart] = newValue == RestartPolicy() ? nil : newValue.text }
     }
 
-    /// Digest of what the request said, where it has a ``key``: another one with that key is a mistake.
+    /// The digest of the request, if it has a ``key``.
+    ///
+    /// A different request with the same key is an error.
     package var payload: String? {
         get { self.notes[.payload] }
         set { self.note(newValue, as: .payload) }
     }
 
-    /// Whether it takes over the actors and streams of a job that runs a program with the same name.
+    /// Whether this job takes over the actors and streams of a running job whose program has the same name.
     package var replacesRunning: Bool {
         get { self.notes[.replaces] != nil }
         set { self.notes[.replaces] = newValue ? "true" : nil }
     }
 
-    /// Whether the values of its top-level forms are wanted among what it prints.
+    /// Whether the values of the top-level forms are included in the printed output.
     package var showsValues: Bool {
         get { self.notes[.showsValues] != nil }
         set { self.notes[.showsValues] = newValue ? "true" : nil }
@@ -107,31 +112,37 @@ extension JobSubmission {
 }
 
 extension JobCatalog.Job {
-    /// The phase in which it is replacing its predecessor; nil if it is not.
+    /// The phase of the job's handover from its predecessor, or nil if no handover is in progress.
     package internal(set) var handover: Handover? {
         get { self.program.predecessor == 0 ? nil : self.program.notes[.replaces].flatMap { Handover(rawValue: $0) } }
         set { self.program.notes[.replaces] = newValue?.rawValue ?? "true" }
     }
 
-    /// The node that drives its newest run; nil before it has said so.
+    /// The node that manages the newest run, or nil until a node has registered as its manager.
     package var manager: ReplicaID? {
         get { self.groups(.manager).first?.first }
         set { self.note(newValue.map { [[$0]] } ?? [], as: .manager) }
     }
 
-    /// On which nodes the workers of its newest run are, or were last, by their places; empty before it has any.
+    /// The last known nodes of the newest run's workers, by worker index.
+    ///
+    /// Empty until the run has workers.
     package var workers: [ReplicaID] {
         get { self.groups(.workers).first ?? [] }
         set { self.note([newValue], as: .workers) }
     }
 
-    /// Where the files are that its newest run reads, or read last: each needs one of the nodes of a site.
+    /// The last known locations of the newest run's input files.
+    ///
+    /// Each file requires one of the nodes of its site.
     package var sites: [[ReplicaID]] {
         get { self.groups(.sites) }
         set { self.note(newValue, as: .sites) }
     }
 
-    /// By what the next run knows what its runs have written, or may have: it writes that again.
+    /// The identifiers of the outputs that the job's runs have or may have written.
+    ///
+    /// The next run may overwrite these outputs.
     package var outputs: [String] {
         (self.program.notes[.outputs] ?? "").split(separator: "\n").map { String($0) }
     }
@@ -139,12 +150,12 @@ extension JobCatalog.Job {
     mutating func add(output: String) {
         guard !self.outputs.contains(output), !output.contains("\n") else { return }
         let text = (self.outputs + [output]).joined(separator: "\n")
-        // Of what isn't noted, the next run says that it is in the way.
+        // If an output is not recorded, the next run reports that it already exists.
         guard text.utf8.count <= JobSubmission.parameterBytesLimit else { return }
         self.program.note(text, as: .outputs)
     }
 
-    /// Why it was begun again.
+    /// The job's restart history.
     package var restarts: JobRestarts {
         self.program.notes[.restarts].flatMap { JobRestarts($0, of: self.id) } ?? JobRestarts()
     }
@@ -155,7 +166,9 @@ extension JobCatalog.Job {
         self.program.note(restarts.text(of: self.id), as: .restarts)
     }
 
-    /// The job as it was submitted: what an earlier run has stored is found by the program's parameters.
+    /// The job as it was submitted, without the annotations of its runs.
+    ///
+    /// The data of an earlier run is looked up by the program's parameters, so these must not change.
     package var withoutNodes: JobCatalog.Job {
         var job = self
         for name in [JobNotes.Name.manager, .workers, .sites, .outputs, .restarts] { job.program.notes[name] = nil }
@@ -163,7 +176,9 @@ extension JobCatalog.Job {
         return job
     }
 
-    /// Nodes are noted behind the epoch of the run: an older version begins another one without removing them.
+    /// Decodes a list of node groups.
+    ///
+    /// The value starts with the run's epoch, because older versions start a new run without removing it.
     private func groups(_ name: JobNotes.Name) -> [[ReplicaID]] {
         let text = self.program.notes[name] ?? ""
         guard let end = text.firstIndex(of: " "), UInt64(text[..<end]) == self.epoch else { return [] }
@@ -180,7 +195,7 @@ extension JobCatalog.Job {
         var separator = ""
         for group in groups where !group.isEmpty {
             let addition = separator + group.map { " \($0.node) \($0.incarnation)" }.joined()
-            // What is longer couldn't be read again.
+            // A longer value could not be decoded again.
             guard text.utf8.count + addition.utf8.count <= JobSubmission.parameterBytesLimit else { break }
             text += addition
             separator = ","

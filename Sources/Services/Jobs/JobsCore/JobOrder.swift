@@ -1,6 +1,7 @@
-/// Orders the jobs of one program by the data that they write and read.
+/// A scheduler that orders the jobs of one program by the data that they write and read.
 ///
-/// Jobs are numbered from 0 in the order of their submission. A job only waits for earlier ones, so there is no deadlock.
+/// Jobs are numbered from 0 in the order of their submission. A job waits only for earlier jobs, so there is no
+/// deadlock.
 package struct JobOrder: Sendable {
     /// An earlier job for which a job waits before it starts.
     package struct Prerequisite: Hashable, Sendable {
@@ -19,7 +20,7 @@ package struct JobOrder: Sendable {
 
     /// A dependency that waiting cannot resolve.
     package enum Hazard: Hashable, Sendable {
-        /// The new job reads once what a stream that does not end is writing.
+        /// The new job reads a snapshot of the output of a stream that never ends.
         case readsUnfinished(JobFootprint.Output, writer: Int)
         /// An earlier job reads the previous contents of a directory that the new job writes.
         case writesAfterRead(JobFootprint.Output, reader: Int)
@@ -33,14 +34,16 @@ package struct JobOrder: Sendable {
     private struct Job {
         let footprint: JobFootprint
 
-        /// The earlier jobs whose output it reads, directly or through others.
+        /// The earlier jobs whose output this job reads, directly or indirectly.
         let ancestors: Set<Int>
 
-        /// The earlier jobs for which it waits before it starts.
+        /// The earlier jobs for which this job waits before it starts.
         let prerequisites: [Int]
     }
 
-    /// The jobs whose end the program has not awaited; it has handled the outcome of the others itself.
+    /// The jobs that the program has not awaited.
+    ///
+    /// The program has handled the outcome of the other jobs itself.
     private var jobs: [Int: Job] = [:]
 
     package init() {}
@@ -91,9 +94,10 @@ package struct JobOrder: Sendable {
         }
     }
 
-    /// The jobs that feed a running stream and must stop before it, whatever the order of their submission.
+    /// Returns the jobs that feed a running stream and must stop before it, regardless of the order of their
+    /// submission.
     ///
-    /// A job that depends on the stream in turn is left out, because the members of a cycle would wait for each other.
+    /// A job that in turn depends on the stream is omitted, because the members of a cycle would wait for each other.
     package func upstream(of number: Int) -> [Int] {
         var downstream: Set<Int> = [number]
         var pending = [number]

@@ -1,14 +1,14 @@
 package import CoreTypes
 
-/// Which jobs a node drives.
+/// The rules that decide which jobs a node manages.
 ///
-/// The log names the node that drives the newest run of a job: its manager. That goes on with it whoever leads the log. The
-/// leader takes on the jobs that nobody drives: see ``ManagerWatch``.
+/// The log names the manager of each job's newest run. The manager keeps the run regardless of which node is the
+/// leader. The leader takes over jobs that no node manages: see ``ManagerWatch``.
 package struct JobOwnership: Hashable, Sendable {
     private let node: ReplicaID
     package let isLeader: Bool
 
-    /// Those that are up and have the log.
+    /// The nodes that are up and replicate the log.
     private let managers: [ReplicaID]
 
     package init(of node: ReplicaID, isLeader: Bool, managers: [ReplicaID]) {
@@ -17,38 +17,40 @@ package struct JobOwnership: Hashable, Sendable {
         self.managers = managers
     }
 
-    /// Whether this node begins a run of a job where it has none.
+    /// Whether this node should start a run of a job for which it has none.
     ///
-    /// A manager that was started again does so itself: nobody else may have noticed.
+    /// A restarted manager does this itself, because other nodes may not have noticed the restart.
     package func includes(_ job: JobCatalog.Job, _ watch: ManagerWatch, at now: Duration) -> Bool {
         guard !job.state.isTerminal else { return false }
         guard let manager = job.manager else {
-            // Whoever has just begun a run is about to say so.
+            // A node that has just started a run is about to register as its manager.
             return self.isLeader && (job.state == .submitted || watch.isStill(job, at: now))
         }
         guard self.managers.contains(manager) else { return self.isLeader }
         return manager == self.node || self.isLeader && watch.isSilent(job, at: now)
     }
 
-    /// Whom to ask whether they still drive the jobs that the log says they do.
+    /// Returns the other nodes to ask whether they still manage the jobs that the log assigns to them.
     package func others(managing jobs: [JobCatalog.Job]) -> [ReplicaID] {
         guard self.isLeader else { return [] }
         return Set(jobs.compactMap(\.manager)).filter { $0 != self.node && self.managers.contains($0) }.sorted()
     }
 
-    /// Whether a run still counts, as far as this node's part of the log goes.
+    /// Checks whether a run is still current, according to this node's copy of the log.
     ///
     /// - Parameters:
-    ///   - epoch: The run's; nil before it has one.
-    ///   - job: Nil where the log has it no more.
-    /// - Returns: False when the job has ended, or another run was begun.
+    ///   - epoch: The run's epoch, or nil if it has none yet.
+    ///   - job: The job, or nil if it is no longer in the catalog.
+    /// - Returns: False if the job has ended or a newer run has started.
     package static func counts(run epoch: UInt64?, of job: JobCatalog.Job?) -> Bool {
         guard let job, !job.state.isTerminal else { return false }
         return epoch.map { $0 >= job.epoch } ?? true
     }
 }
 
-/// What a leader hears of the runs that others drive: a node that is up may have lost the log, or the way to its leader.
+/// The leader's record of liveness for the runs that other nodes manage.
+///
+/// A node that is up may still have lost the log or its connection to the leader.
 package struct ManagerWatch: Sendable {
     private struct Run {
         let epoch: UInt64
@@ -58,15 +60,19 @@ package struct ManagerWatch: Sendable {
 
     private var runs: [UInt64: Run] = [:]
 
-    /// Between `begin` and `manage` in the log; longer than that takes.
+    /// The time allowed between `begin` and `manage` in the log.
+    ///
+    /// It is longer than that normally takes.
     private static let stillInterval = Duration.seconds(1)
 
-    /// A manager that knows no leader has stopped long before.
+    /// The time after which a silent manager loses its job.
+    ///
+    /// A manager without a leader stops its runs long before that.
     private static let silenceLimit = Duration.seconds(10)
 
     package init() {}
 
-    /// Notes what the log says of the jobs that haven't ended.
+    /// Updates the tracked runs from the active jobs in the log.
     package mutating func note(_ jobs: [JobCatalog.Job], at now: Duration) {
         var runs: [UInt64: Run] = [:]
         for job in jobs {
@@ -76,7 +82,7 @@ package struct ManagerWatch: Sendable {
         self.runs = runs
     }
 
-    /// A node says that it drives these jobs.
+    /// Records that a node has confirmed that it manages these jobs.
     package mutating func heard(of jobs: [UInt64], at now: Duration) {
         for job in jobs { self.runs[job]?.heardAt = now }
     }

@@ -1,15 +1,15 @@
-/// How far a job is: counters for bars and summaries.
+/// The progress of a job, as counters for progress bars and summaries.
 package struct JobProgress: Hashable, Sendable {
     package let splitCount: Int
     package let finishedSplitCount: Int
     package let weightBytes: Int64
     package let finishedWeightBytes: Int64
 
-    /// One for each stage, in their order.
+    /// The progress of each stage, in stage order.
     package let stages: [StageProgress]
     package let restartCount: Int
 
-    /// Of a job that has no end to be near to.
+    /// The empty progress of a job that has no end.
     package static let none = JobProgress(
         splitCount: 0,
         finishedSplitCount: 0,

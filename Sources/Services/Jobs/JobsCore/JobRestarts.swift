@@ -1,25 +1,29 @@
 package import CoreTypes
 
-/// Why a job was begun again: one reason, and how often it came.
+/// One reason for restarts of a job, and how often it occurred.
 package struct JobRestart: Hashable, Sendable {
     package enum Cause: UInt8, Hashable, Sendable {
-        /// The program, or the process that ran it, failed: what is wrong may stay wrong.
+        /// The program or its process failed.
+        ///
+        /// The problem may persist.
         case failure = 1
-        /// Its node was lost or stopped.
+        /// The job's node was lost or stopped.
         case move = 2
     }
 
-    /// What is longer is cut.
+    /// The length at which a reason is truncated.
     package static let reasonBytesLimit = 2_000
 
-    /// What went wrong, and where: lines for people.
+    /// A human-readable description of what went wrong and where.
+    ///
+    /// It may have several lines.
     package let reason: String
     package let cause: Cause
 
-    /// Where it ran the last time.
+    /// The node on which the job ran at the most recent occurrence.
     package fileprivate(set) var node: ReplicaID
 
-    /// Milliseconds since 1970, by the clocks of the nodes that managed it.
+    /// The times of the first and last occurrence in milliseconds since 1970, by the clocks of the managing nodes.
     package fileprivate(set) var firstAt: Int64
     package fileprivate(set) var lastAt: Int64
     package fileprivate(set) var count: UInt32
@@ -35,22 +39,26 @@ package struct JobRestart: Hashable, Sendable {
 
     private static func shortened(_ text: String) -> String {
         guard text.utf8.count > self.reasonBytesLimit else { return text }
-        // What is cut in the middle of a character takes up to three bytes more.
+        // Truncating in the middle of a character adds up to three bytes.
         return String(decoding: text.utf8.prefix(self.reasonBytesLimit - 8), as: UTF8.self) + "…"
     }
 }
 
-/// How often a job was begun again since it was submitted, and why the last times.
+/// The number of restarts of a job since its submission, and the most recent reasons.
 package struct JobRestarts: Hashable, Sendable {
-    /// Reasons that are kept; the one that hasn't come for longest goes first.
+    /// The maximum number of retained reasons.
+    ///
+    /// The least recent reason is evicted first.
     package static let reasonsLimit = 8
 
-    /// What comes again within so many milliseconds is the same trouble, and a job is in trouble for so long.
+    /// The period in milliseconds within which a repeated reason is merged with the earlier one.
+    ///
+    /// A job is also considered unhealthy for this long after a failure.
     package static let troubleMilliseconds: Int64 = 600_000
 
     package private(set) var count: UInt32 = 0
 
-    /// The one that came last comes last.
+    /// The reasons, most recent last.
     package private(set) var reasons: [JobRestart] = []
 
     package init() {}
@@ -73,17 +81,19 @@ package struct JobRestarts: Hashable, Sendable {
         self.reasons.append(again)
     }
 
-    /// The failures for which a job that runs is in trouble at a moment; the one that came last comes last.
+    /// Returns the recent failures that make a running job unhealthy at time `now`, most recent last.
     package func trouble(at now: Int64) -> [JobRestart] {
         self.reasons.filter { $0.cause == .failure && now - $0.lastAt <= Self.troubleMilliseconds }
     }
 
     // MARK: Text
 
-    /// Stands for the end of a line within a reason.
+    /// The character that encodes a line break within a reason.
     private static let lineSeparator: Character = "\u{1F}"
 
-    /// `job` tells it from what a submission took along from another job.
+    /// Encodes the history.
+    ///
+    /// `job` distinguishes it from a history that a submission inherited from another job.
     func text(of job: UInt64) -> String {
         let lines = self.reasons.map { restart in
             let reason = restart.reason.map { $0.isNewline ? Self.lineSeparator : $0 }
@@ -93,7 +103,7 @@ package struct JobRestarts: Hashable, Sendable {
         return (["\(job) \(self.count)"] + lines).joined(separator: "\n")
     }
 
-    /// Reads what ``text(of:)`` gives; nil where it is another job's.
+    /// Parses the output of ``text(of:)``, or returns nil if it belongs to another job.
     init?(_ text: String, of job: UInt64) {
         let lines = text.split(separator: "\n")
         let head = lines.first?.split(separator: " ").compactMap { UInt64($0) } ?? []

@@ -1,15 +1,15 @@
 package import CoreTypes
 
-/// Decides which runs of jobs a node begins and ends: what it knows goes in, decisions come out.
+/// A pure state machine that decides which job runs a node starts and ends.
 ///
-/// ``JobOwnership`` says who drives a job, ``SlotQueue`` when there is room for it.
+/// ``JobOwnership`` decides which node manages a job, and ``SlotQueue`` decides when there is capacity for it.
 package struct JobScheduler: Sendable {
     /// A run on this node.
     package struct Run: Hashable, Sendable {
-        /// Nil until the log has its beginning.
+        /// The epoch of the run, or nil until its start is in the log.
         let epoch: UInt64?
 
-        /// Nil until it knows how many it gets.
+        /// The number of workers, or nil until it has been decided.
         let workerCount: Int?
 
         package init(epoch: UInt64?, workerCount: Int?) {
@@ -18,14 +18,16 @@ package struct JobScheduler: Sendable {
         }
     }
 
-    /// What a node does now, by jobs.
+    /// The jobs that a node must now start, cancel or abandon.
     package struct Decision: Hashable, Sendable {
         package fileprivate(set) var beginning: [JobCatalog.Job] = []
 
-        /// They must stop, because they were cancelled or are being replaced.
+        /// The jobs that must stop because they were cancelled or are being replaced.
         package fileprivate(set) var cancelled: [UInt64] = []
 
-        /// Another run counts, or none: they end without a word.
+        /// The jobs whose local run is no longer current.
+        ///
+        /// These runs end without reporting a result.
         package fileprivate(set) var abandoned: [UInt64] = []
     }
 
@@ -36,69 +38,76 @@ package struct JobScheduler: Sendable {
         var open: [JobCatalog.Job] { self.catalog.jobs.filter { !$0.state.isTerminal } }
     }
 
-    /// From the beginning of one run of a job to that of the next: one that ends at once mustn't fill the log.
+    /// The minimum interval between the starts of two runs of a job, so that a job that ends immediately cannot flood
+    /// the log.
     private static let runInterval = Duration.seconds(1)
 
-    /// Nil while this node knows of no leader, or has no part of the log.
+    /// The catalog and ownership, or nil while this node knows no leader or does not replicate the log.
     private var known: KnownJobs?
     private var isStopped = false
 
-    /// Of the runs elsewhere, while this node leads.
+    /// The liveness of the runs on other nodes, tracked while this node is the leader.
     private var watch = ManagerWatch()
 
-    /// When the last run of each job was begun.
+    /// The start time of each job's last run.
     private var begunAt: [UInt64: Duration] = [:]
 
-    /// Of the jobs that haven't ended: nobody reads a program twice for that.
+    /// The cached content of each active job, so that no program is analysed twice.
     private var contents: [UInt64: SlotQueue.Content] = [:]
 
-    /// Why jobs haven't begun, for people.
+    /// A human-readable reason for each job that has not started.
     package private(set) var waiting: [UInt64: String] = [:]
 
     package init() {}
 
-    // MARK: What it knows
+    // MARK: Inputs
 
-    /// The log says something else, or another node leads.
+    /// Records a change of the catalog or of the leader.
     package mutating func follow(_ catalog: JobCatalog, _ ownership: JobOwnership) {
         self.known = KnownJobs(catalog: catalog, ownership: ownership)
     }
 
-    /// Nobody leads: until somebody does, no run counts.
+    /// Records that there is no leader.
+    ///
+    /// No run is current until a leader is elected.
     package mutating func loseLeader() { self.known = nil }
 
-    /// The node ends: from here on no run counts.
+    /// Records that the node is shutting down.
+    ///
+    /// No run is current from then on.
     package mutating func stop() { self.isStopped = true }
 
     package mutating func note(_ content: SlotQueue.Content, of job: UInt64) { self.contents[job] = content }
 
-    /// Another node says that it drives these jobs.
+    /// Records that another node has confirmed that it manages these jobs.
     package mutating func heard(of jobs: [UInt64], at now: Duration) { self.watch.heard(of: jobs, at: now) }
 
-    // MARK: What it asks for
+    // MARK: Queries
 
     package var hasJobs: Bool { self.known != nil }
 
-    /// All jobs, where this node leads them.
+    /// The catalog if this node is the leader, otherwise nil.
     package var ledCatalog: JobCatalog? { self.known.flatMap { $0.ownership.isLeader ? $0.catalog : nil } }
 
-    /// Jobs of which nobody has said yet what they consist of.
+    /// The jobs whose content has not been determined yet.
     package var unreadJobs: [JobCatalog.Job] { (self.known?.open ?? []).filter { self.contents[$0.id] == nil } }
 
     package var streams: [JobCatalog.Job] { (self.known?.open ?? []).filter { self.contents[$0.id] == .streams } }
 
-    /// Whom to ask which jobs they drive.
+    /// The nodes to ask which jobs they manage.
     package var otherManagers: [ReplicaID] { self.known.map { $0.ownership.others(managing: $0.open) } ?? [] }
 
     // MARK: Deciding
 
-    /// `runs`: Those of this node, by their jobs; `nodes`: those that are up.
+    /// Decides what this node does next.
+    ///
+    /// `runs` holds its runs by job, and `nodes` lists the nodes that are up.
     package mutating func decide(_ runs: [UInt64: Run], nodes: [SlotQueue.Node], at now: Duration) -> Decision {
         let known = self.isStopped ? nil : self.known
         let (held, stopping) = (known?.catalog.heldJobs ?? [:], known?.catalog.stoppingJobs ?? [])
         var open = (known?.open ?? []).filter { held[$0.id] == nil }
         for (place, job) in open.enumerated() where stopping.contains(job.id) {
-            // A run without this epoch may begin after a rollback, and then its end would be final.
+            // A run with a different epoch may start after a rollback, and cancelling it would end the job permanently.
             if runs[job.id].map({ $0.epoch == job.epoch }) ?? true { open[place].isCancelRequested = true }
         }
         var decision = Decision()

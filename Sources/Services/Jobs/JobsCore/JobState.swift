@@ -1,27 +1,31 @@
-/// Where a job is in its life.
+/// The lifecycle state of a job.
 ///
 ///     created → planned → running → finishing → finished
 ///                            ↓          ↓
 ///                    restarting ⇄ running, failing → failed, cancelling → cancelled
 package enum JobState: String, Hashable, Sendable {
-    /// Submitted; nothing is known but its graph.
+    /// The job has been submitted, and only its graph is known.
     case created
-    /// Its splits are known and its sinks are being prepared.
+    /// The splits are known and the sinks are being prepared.
     case planned
     case running
-    /// An attempt failed; once the others of its region have stopped, all of them start again.
+    /// An attempt has failed.
+    ///
+    /// Once the other attempts of its region have stopped, all of them restart.
     case restarting
     /// Every subtask has finished; the sinks are being committed.
     case finishing
     case finished
-    /// Something failed for good; subtasks are being stopped, then the sinks are aborted.
+    /// The job has failed permanently.
+    ///
+    /// Its subtasks are being stopped, and then its sinks are aborted.
     case failing
     case failed
-    /// As ``failing``, because somebody asked for it.
+    /// Like ``failing``, but at a user's request.
     case cancelling
     case cancelled
 
-    /// Whether nothing will happen any more.
+    /// Whether the state is final.
     package var isTerminal: Bool {
         switch self {
         case .finished, .failed, .cancelled: true
@@ -30,18 +34,20 @@ package enum JobState: String, Hashable, Sendable {
     }
 }
 
-/// Where one attempt at a subtask is in its life.
+/// The lifecycle state of one attempt of a subtask.
 package enum AttemptState: String, Hashable, Sendable {
-    /// A worker was told to start it.
+    /// A worker has been instructed to start the attempt.
     case scheduled
     case running
-    /// It was told to stop, and hasn't yet.
+    /// The attempt has been instructed to stop, but has not stopped yet.
     case cancelling
     case finished
     case failed
     case cancelled
 
-    /// Whether it is over: nothing that comes from it counts.
+    /// Whether the attempt has ended.
+    ///
+    /// Its further reports are ignored.
     package var hasEnded: Bool {
         switch self {
         case .finished, .failed, .cancelled: true

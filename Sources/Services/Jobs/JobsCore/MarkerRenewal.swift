@@ -1,21 +1,28 @@
-/// Whose markers are to be renewed: a pure value, times in milliseconds of a clock that never goes back.
+/// The schedule for renewing the delivery markers of sinks.
 ///
-/// Outside systems forget a marker, and who moves it, when nothing was delivered for long; then nobody could tell any more what was.
+/// It is a pure value whose times are in milliseconds of a monotonic clock.
+///
+/// External systems expire a marker and its owner if nothing is delivered for a long time. It would then be impossible
+/// to determine what was delivered.
 package struct MarkerRenewal<Sink: Hashable & Sendable>: Hashable, Sendable {
-    /// How long a marker may stand still: brokers keep it for days.
+    /// The maximum time between updates of a marker.
+    ///
+    /// Brokers retain markers for days.
     package static var interval: Int64 { 6 * 3_600_000 }
 
-    /// The wait behind an attempt that failed.
+    /// The delay after a failed renewal.
     package static var pause: Int64 { 10 * 60_000 }
 
-    /// Since when nothing need be done; of a sink that isn't here nobody knows when it delivered last.
+    /// The time of each sink's next renewal.
+    ///
+    /// A sink without an entry is due, because the time of its last delivery is unknown.
     private var dueAt: [Sink: Int64] = [:]
 
     package init() {}
 
     package func isDue(_ sink: Sink, now: Int64) -> Bool { now >= self.dueAt[sink] ?? now }
 
-    /// The outside system has heard of the marker.
+    /// Records that the marker has been updated in the external system.
     package mutating func noteMove(of sink: Sink, now: Int64) { self.dueAt[sink] = now + Self.interval }
 
     package mutating func noteFailure(of sink: Sink, now: Int64) { self.dueAt[sink] = now + Self.pause }

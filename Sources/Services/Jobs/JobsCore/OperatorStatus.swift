@@ -1,19 +1,23 @@
-/// How an operator of a stream or a batch job is doing: what shows which of them holds the others back.
+/// The metrics of one operator of a stream or batch job, which show which operator is the bottleneck.
 package struct OperatorStatus: Hashable, Sendable, Codable {
     package var name: String
 
-    /// What came in since the stream was last begun.
+    /// The input received since the stream was last started.
     package var records: Int64
     package var bytes: Int64
 
-    /// For how much of the last seconds, in percent, its subtasks were at work, and waited for the next ones or a sink.
+    /// The percentage of the last few seconds in which the subtasks were busy.
+    ///
+    /// `pressurePercent` is the time that they waited for downstream subtasks or a sink.
     package var busyPercent: Int64
     package var pressurePercent: Int64
 
-    /// How far its event time is, in milliseconds since 1970; nil where it has none.
+    /// The operator's event time in milliseconds since 1970, or nil if it has none.
     package var watermark: Int64?
 
-    /// How many subtasks it has, and those of them to which most came, in the order of their numbers; nil where nobody tells.
+    /// The number of subtasks, or nil if it is not reported.
+    ///
+    /// `subtasks` lists those that received the most input, sorted by number.
     package internal(set) var subtaskCount: Int64?
     package internal(set) var subtasks: [SubtaskStatus]?
 
@@ -35,13 +39,13 @@ package struct OperatorStatus: Hashable, Sendable, Codable {
 
     // MARK: Text
 
-    /// Numbers with the name behind them.
+    /// The text form, which lists the numbers followed by the name.
     var text: String {
         let numbers = [self.records, self.bytes, self.busyPercent, self.pressurePercent].map { String($0) }
         return (numbers + [self.watermark.map { String($0) } ?? "-", self.name]).joined(separator: " ")
     }
 
-    /// - Returns: Nil where the text isn't one.
+    /// Parses the text form, or returns nil if it is malformed.
     init?(parsing text: some StringProtocol) {
         let parts = text.split(separator: " ", maxSplits: 5)
         guard parts.count == 6 else { return nil }

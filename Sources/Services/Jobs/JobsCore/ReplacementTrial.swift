@@ -1,7 +1,7 @@
-/// Decides from a worker's progress reports whether the streams of a replacement have started.
+/// A trial that decides from a worker's progress reports whether the streams of a replacement have started.
 ///
-/// The first checkpoint of a replacement makes the handover final. It is therefore held back until every stream that the
-/// program has submitted has run for a moment.
+/// The first checkpoint of a replacement makes the handover final. It is therefore held back until every stream that
+/// the program has submitted has run for a short time.
 package struct ReplacementTrial: Sendable {
     package enum Verdict: Hashable, Sendable {
         case undecided
@@ -9,19 +9,23 @@ package struct ReplacementTrial: Sendable {
         case failed(String)
     }
 
-    /// Reports in a row in which all streams run: about a second, so that a failure on the first records is noticed.
+    /// The required number of consecutive reports in which all streams are running.
+    ///
+    /// They span about a second, so that a failure on the first records is noticed.
     package static let reportCount = 4
 
-    /// The streams of the last report that have started, and the reports in a row that had exactly these streams.
+    /// The streams that had started as of the last report.
+    ///
+    /// `stableCount` is the number of consecutive reports with exactly these streams.
     private var running: Set<String> = []
     private var stableCount = 0
     private var held: [StreamSupervisor.Input] = []
 
     package init() {}
 
-    /// Takes the statuses of one report.
+    /// Evaluates the statuses of one report.
     ///
-    /// `expected` has the streams that must run; it is nil while the program may still start others.
+    /// `expected` lists the streams that must be running. It is nil while the program may still start others.
     package mutating func observe(_ statuses: [StreamStatus], expected: Set<String>?) -> Verdict {
         let running = Set(statuses.filter { Self.startedStates.contains($0.state) }.map(\.job))
         if exchange(&self.running, with: running) != running { self.stableCount = 0 }
@@ -37,9 +41,9 @@ package struct ReplacementTrial: Sendable {
 
     private static let startedStates = ["running", "stopping", "finishing", "finished", "cancelled"]
 
-    /// Returns the inputs that the supervisor may have now, including checkpoints that were held back earlier.
+    /// Returns the inputs that may be passed to the supervisor now, including checkpoints that were held back earlier.
     ///
-    /// A stream waits for the answer to its checkpoint, so at most one is held for each.
+    /// A stream waits for its checkpoint to be acknowledged, so at most one checkpoint is held per stream.
     package mutating func admit(_ inputs: [StreamSupervisor.Input]) -> [StreamSupervisor.Input] {
         let all = exchange(&self.held, with: []) + inputs
         guard self.holdsCheckpoints else { return all }

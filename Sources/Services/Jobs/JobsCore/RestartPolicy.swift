@@ -1,20 +1,24 @@
-/// How often a program begins again whose worker was lost or that failed, and after how long.
+/// The policy for how often and after what delay a program restarts if it fails or its worker is lost.
 package struct RestartPolicy: Hashable, Sendable {
-    /// Times in a row without anything new, until it fails; nil: as usual.
+    /// The number of consecutive restarts without progress after which the job fails, or nil for the default.
     package var limit: UInt32?
 
-    /// Milliseconds until it begins again, doubled each time up to the upper bound; nil: as usual.
+    /// The range of the restart delay in milliseconds, or nil for the default.
     ///
-    /// What is lost of a batch job is made again at once.
+    /// The delay doubles each time, up to the upper bound.
+    ///
+    /// The lost work of a batch job is recomputed without delay.
     package var delays: ClosedRange<Int64>?
 
-    /// Where a delay is wanted without an upper bound it is the same each time.
+    /// Creates a policy.
+    ///
+    /// Without `longestDelay`, the delay is constant.
     package init(limit: UInt32? = nil, delay: Int64? = nil, longestDelay: Int64? = nil) {
         self.limit = limit
         self.delays = delay.map { $0...max($0, longestDelay ?? $0) }
     }
 
-    /// Reads what ``text`` gives.
+    /// Parses the format of ``text``.
     init?(text: String) {
         let parts = text.split(separator: " ", omittingEmptySubsequences: false)
         guard parts.count == 3 else { return nil }

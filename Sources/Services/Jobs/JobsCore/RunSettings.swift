@@ -1,35 +1,42 @@
 package import WireFormat
 
-/// How a program is run, as whoever starts it says: the same in this process, in another one, and on a cluster.
+/// The settings with which a user starts a program.
 ///
-/// Nil always means: as usual. Another setting is a field here, its flag, and its line in each of the forms in which settings
-/// travel: below between the processes of a job, in ``JobNotes`` for the log, whose entries have no room for more, and in
+/// They are the same in this process, in another process and on a cluster.
+///
+/// Nil always means the default. A new setting needs a field here, a flag, and an entry in each serialised form: the
+/// form below for the processes of a job, ``JobNotes`` for the log, whose entry format cannot be extended, and
 /// `SubmissionDocument` for HTTP.
 package struct RunSettings: Hashable, Sendable {
-    /// Threads of its jobs and streams, in all processes together.
+    /// The number of threads of the program's jobs and streams, summed over all processes.
     package var parallelism: Int?
 
-    /// Worker processes of each job and stream; as usual: none here, and one on each node of a cluster.
+    /// The number of worker processes of each job and stream.
+    ///
+    /// The default is none for a local run, and one per node on a cluster.
     package var workerCount: Int?
 
-    /// Lets jobs replace what an output directory holds, as `:overwrite true` does.
+    /// Whether jobs may replace the contents of an output directory, as with `:overwrite true`.
     package var overwritesOutput = false
 
-    /// Milliseconds from one checkpoint of its streams to the next.
+    /// The interval between checkpoints of the streams, in milliseconds.
     package var checkpointInterval: Int64?
 
-    /// Milliseconds without input after which its streams stop by themselves; as usual: never.
+    /// The time in milliseconds without input after which the streams stop.
+    ///
+    /// By default, they never do.
     package var untilIdle: Int64?
 
-    /// Threads that a job may ask for.
+    /// The maximum number of threads that a job may request.
     package static let parallelismLimit = 4_096
 
     package init() {}
 
-    /// Fixes how many threads a batch job has in all its runs: one that goes on with what another stored must divide its input as
-    /// that one did, whatever machines are left.
+    /// Fixes the parallelism of a batch job for all of its runs.
     ///
-    /// `hosts` are the machines of the nodes that may run it, one for each node; where there is none yet, each run decides.
+    /// A run that resumes from another run's stored output must partition its input in the same way, regardless of
+    /// which machines remain. `hosts` lists the machine of each node that may run the job. If it is empty, each run
+    /// decides for itself.
     package mutating func fixParallelism(on hosts: [String], processorCount: Int) {
         guard self.parallelism == nil, !hosts.isEmpty else { return }
         let workerCount = self.workerCount ?? hosts.count
@@ -61,7 +68,7 @@ package struct RunSettings: Hashable, Sendable {
 
     // MARK: Between processes
 
-    /// Threads and processes: more than any machine has use for.
+    /// The upper limit for thread and process counts, which is more than any machine can use.
     private static let countLimit = 65_536
 
     package func write(to writer: inout MessageWriter) {

@@ -1,10 +1,12 @@
 package import CoreTypes
 
-/// What a map made of some splits, for every subtask behind the shuffle: it lies on the disk of a worker.
+/// The output that a map produced from some splits for all downstream subtasks.
 ///
-/// Together the outputs of a job hold every split once. One that is lost is made again from its splits.
+/// It is stored on a worker's disk.
+///
+/// Together, the outputs of a job cover every split exactly once. A lost output is recomputed from its splits.
 package struct ShuffleOutput: Hashable, Sendable {
-    /// Drawn by the worker that writes it, so that no two are the same.
+    /// A unique identifier, chosen at random by the worker that writes the output.
     package struct ID: RawRepresentable, Hashable, Comparable, Sendable {
         package let rawValue: UInt64
 
@@ -17,7 +19,9 @@ package struct ShuffleOutput: Hashable, Sendable {
 
     package let id: ID
 
-    /// Each was read to its end.
+    /// The splits that the output covers.
+    ///
+    /// Each has been read completely.
     package let splits: [SplitID]
 
     package init(id: ID, splits: [SplitID]) {
@@ -26,13 +30,15 @@ package struct ShuffleOutput: Hashable, Sendable {
     }
 }
 
-/// Which outputs there are, and who has them.
+/// A table of the existing outputs and the workers that hold them.
 struct OutputTable: Sendable {
     private struct Entry {
         let splits: [SplitID]
         var worker: WorkerID
 
-        /// Its worker is gone, which matters once somebody wants it.
+        /// Whether the output's worker has been lost.
+        ///
+        /// This matters only once a subtask needs the output.
         var isLost = false
     }
 
@@ -44,16 +50,16 @@ struct OutputTable: Sendable {
         self.entries.filter { $0.value.worker == worker && !$0.value.isLost }.keys.sorted()
     }
 
-    /// The places of workers that have some, in ascending order.
+    /// The indexes of the workers that hold outputs, in ascending order.
     var places: [Int] { Set(self.entries.values.filter { !$0.isLost }.map(\.worker.place)).sorted() }
 
     mutating func add(_ output: ShuffleOutput, on worker: WorkerID) {
         self.entries[output.id] = Entry(splits: output.splits, worker: worker)
     }
 
-    /// Notes that another worker has an output whose worker was lost: they share a disk.
+    /// Records that another worker, which shares a disk with a lost worker, has found one of its outputs.
     ///
-    /// - Returns: False where it isn't known, or isn't lost.
+    /// Returns false if the output is unknown or is not lost.
     mutating func revive(_ id: ShuffleOutput.ID, on worker: WorkerID) -> Bool {
         guard self.entries[id]?.isLost == true else { return false }
         self.entries[id]?.worker = worker
@@ -69,9 +75,7 @@ struct OutputTable: Sendable {
 
     var hasLost: Bool { self.entries.values.contains(where: \.isLost) }
 
-    /// Forgets what was lost.
-    ///
-    /// - Returns: The splits that nobody has any more.
+    /// Removes the lost outputs and returns their splits.
     mutating func removeLost() -> [SplitID] {
         let lost = self.entries.filter(\.value.isLost)
         for id in lost.keys { self.entries[id] = nil }

@@ -1,16 +1,18 @@
 package import CoreTypes
 
-/// Tells when nothing has come for a while, from a count that grows; times in milliseconds of a clock that never goes back.
+/// A detector that uses a growing counter to find out when no input has arrived for a while.
+///
+/// Times are in milliseconds of a monotonic clock.
 package struct SilenceWatch: Sendable {
     package enum Verdict: Hashable, Sendable {
         case ongoing
-        /// Nothing came for long enough, and nothing is there to be read.
+        /// No input has arrived for the configured time, and none is available.
         case silent
-        /// Nobody knows whether anything is there: the source gives no answer.
+        /// The source does not respond, so it is unknown whether input is available.
         case unanswered
     }
 
-    /// How long a source may give no answer.
+    /// The time for which a source may be unresponsive.
     package static let answerLimit: Int64 = 60_000
 
     private let limit: Int64
@@ -18,14 +20,15 @@ package struct SilenceWatch: Sendable {
     private var count: Int64 = -1
     private var advance = SplitAdvance.unanswered
 
-    /// `limit`: The silence that is long enough, more than 0.
+    /// Creates a detector that reports silence after `limit` milliseconds, which must be positive.
     package init(limit: Int64) {
         precondition(limit > 0, "silence takes time")
         self.limit = limit
     }
 
-    /// Takes the count as it is now, and how far the source has come that is counted; one that is hindered while there is
-    /// something to read gives no answer either.
+    /// Evaluates the current count and the progress of the source.
+    ///
+    /// A source that is blocked while input is available is treated as unresponsive.
     package mutating func verdict(
         count: Int64,
         advance: SplitAdvance,
@@ -41,7 +44,7 @@ package struct SilenceWatch: Sendable {
         }
         switch advance {
         case .unanswered: return now - since >= Self.answerLimit ? .unanswered : .ongoing
-        // What is there is still to be read, however slowly.
+        // Available input must still be read, however slowly.
         case .reading: return .ongoing
         case .caughtUp: return now - since >= self.limit ? .silent : .ongoing
         }

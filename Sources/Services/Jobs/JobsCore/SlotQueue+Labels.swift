@@ -5,7 +5,7 @@ extension SlotQueue {
     package struct Node: Hashable, Sendable {
         package let labels: NodeLabels
 
-        /// Nil until it has said how many it has.
+        /// The number of slots, or nil until the node has reported it.
         package let slots: Int?
 
         package init(labels: NodeLabels, slots: Int?) {
@@ -14,29 +14,29 @@ extension SlotQueue {
         }
     }
 
-    /// How many workers a job gets that wants so many: no more than there are slots on nodes with its labels.
+    /// Returns the number of workers for a job that requests `wanted`, limited to the slots on nodes with its labels.
     ///
-    /// `nodes`: Those that are up; while none has said how many slots it has, all are given.
+    /// `nodes` lists the nodes that are up. If none has reported its slots yet, the request is granted in full.
     package static func workerCount(wanted: Int, labels: NodeLabels, nodes: [Node]) -> Int {
         let total = nodes.filter { $0.labels.contains(labels) }.compactMap(\.slots).reduce(0, +)
         return total == 0 ? wanted : min(wanted, total)
     }
 
-    /// Which jobs begin now, in the order in which they came, and why the others don't, for people.
+    /// The jobs that start now, in order of submission, and a human-readable reason for each job that must wait.
     package struct Verdict: Hashable, Sendable {
         package fileprivate(set) var beginning: [JobCatalog.Job] = []
         package fileprivate(set) var waiting: [UInt64: String] = [:]
     }
 
-    /// Finds slots for jobs: on the nodes that have their labels first, and in the whole cluster then.
+    /// Finds slots for jobs, first among the nodes that have their labels and then in the whole cluster.
     ///
     /// - Parameters:
-    ///   - jobs: Those without a run, the oldest first.
-    ///   - running: Those that have one.
-    ///   - workerCounts: How many workers they have, by their ids, as far as that is known.
-    ///   - contents: What each consists of, by its id.
-    ///   - nodes: Those that are up.
-    /// - Returns: What becomes of each of `jobs`.
+    ///   - jobs: The jobs without a run, oldest first.
+    ///   - running: The jobs that have a run.
+    ///   - workerCounts: The known worker counts of the running jobs, by job ID.
+    ///   - contents: The content of each job, by job ID.
+    ///   - nodes: The nodes that are up.
+    /// - Returns: The decision for each of `jobs`.
     package static func admitted(
         _ jobs: [JobCatalog.Job],
         running: [JobCatalog.Job],
@@ -52,7 +52,8 @@ extension SlotQueue {
             return demand
         }
         var verdict = Verdict(beginning: jobs)
-        // Who asks for most is looked at first: later ones with fewer wishes can't be passed by them for good.
+        // Consider the most specific label sets first, so that jobs with fewer requirements are not overtaken
+        // indefinitely.
         let wishes = Set(jobs.map(\.program.labels)).union([NodeLabels()])
         for labels in wishes.sorted(by: { ($1.texts.count, $0.description) < ($0.texts.count, $1.description) }) {
             let fitting = nodes.filter { $0.labels.contains(labels) }
@@ -65,7 +66,7 @@ extension SlotQueue {
         return verdict
     }
 
-    /// Why some jobs don't begin on the nodes with some labels.
+    /// Returns the reason for each job that cannot start on the nodes with the given labels.
     private static func refused(
         _ jobs: [JobCatalog.Job],
         _ demands: [Demand],
@@ -74,7 +75,7 @@ extension SlotQueue {
         _ nodes: [Node]
     ) -> [UInt64: String] {
         guard labels.isEmpty || !nodes.isEmpty else {
-            // One that is to be cancelled only has to be ended.
+            // A job that is being cancelled needs no node, since it only has to be ended.
             let stranded = jobs.filter { !$0.isCancelRequested }
             return Dictionary(uniqueKeysWithValues: stranded.map { ($0.id, "waits for a node with \(labels)") })
         }

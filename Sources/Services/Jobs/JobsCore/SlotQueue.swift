@@ -1,8 +1,10 @@
-/// Which jobs may begin: each takes a slot of its cluster for every worker process that it has.
+/// Admission control for jobs.
+///
+/// Each job takes one slot of the cluster for each of its worker processes.
 package enum SlotQueue {
-    /// What a program consists of, as far as its workers go.
+    /// The kind of work in a program, which determines how many workers it needs.
     package enum Content: Hashable, Sendable {
-        /// Forms alone: nobody but its manager has anything to do.
+        /// Only top-level forms, which the manager evaluates without workers.
         case forms
         case batchJobs
         case streams
@@ -11,10 +13,12 @@ package enum SlotQueue {
     package struct Demand: Hashable, Sendable {
         package internal(set) var slots: Int
 
-        /// Whether it keeps them for good.
+        /// Whether the job is a stream, which holds its slots indefinitely.
         package let isStream: Bool
 
-        /// False: it begins at once, as it had its slots before, or wants none.
+        /// Whether the job must queue for slots.
+        ///
+        /// A job that already had its slots or needs none starts immediately.
         package let waits: Bool
 
         init(_ slots: Int, isStream: Bool = false, waits: Bool = true) {
@@ -23,7 +27,9 @@ package enum SlotQueue {
             self.waits = waits
         }
 
-        /// `nodeCount`: Nodes that run workers; a batch job has one on each unless it says another number.
+        /// Computes the demand of a job.
+        ///
+        /// `nodeCount` is the number of nodes that run workers; by default, a batch job has one worker on each.
         package init(of job: JobCatalog.Job, _ content: Content, nodeCount: Int) {
             let own = job.program.settings.workerCount
             let slots =
@@ -32,22 +38,23 @@ package enum SlotQueue {
                 case .batchJobs: own ?? nodeCount
                 case .streams: own ?? 1
                 }
-            // One that is to be cancelled only has to be ended.
+            // A job that is being cancelled does not queue, since it only has to be ended.
             let isKnown = job.state == .running || job.program.predecessor != 0 || job.isCancelRequested
             self.init(slots, isStream: content == .streams, waits: content != .forms && !isKnown)
         }
     }
 
-    /// Jobs begin in the order in which they came.
+    /// Admits jobs in the order of their submission.
     ///
-    /// One that finds too few slots, and will have enough when batch jobs have ended, holds back those behind it: small ones would
-    /// keep it waiting for good. A batch job that wants more than streams leave begins when no other one runs.
+    /// If a job lacks slots but will have enough once batch jobs have ended, it blocks the later jobs, so that small
+    /// jobs cannot starve it.
+    /// A batch job that needs more slots than the streams leave free starts when no other batch job is running.
     ///
     /// - Parameters:
-    ///   - jobs: Those without a run, the oldest first.
-    ///   - running: Those that have one.
-    ///   - total: Slots that there are; 0 where no node has said how many it has.
-    /// - Returns: The places of those that begin now.
+    ///   - jobs: The jobs without a run, oldest first.
+    ///   - running: The jobs that have a run.
+    ///   - total: The total number of slots, or 0 if no node has reported its slots.
+    /// - Returns: The indexes of the jobs that start now.
     package static func admitted(_ jobs: [Demand], running: [Demand], total: Int) -> [Int] {
         var places = jobs.indices.filter { !jobs[$0].waits }
         guard total > 0 else { return places }

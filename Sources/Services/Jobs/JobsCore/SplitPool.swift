@@ -1,23 +1,23 @@
 import CoreTypes
 
-/// The splits of a source: which wait, who reads which, which are done.
-///
-/// Each split is in exactly one of these states at any time.
+/// The splits of a source, each of which is waiting, assigned to an attempt, finished or stored.
 struct SplitPool: Sendable {
     private enum State: Hashable {
         case waiting
         case assigned(SubtaskAttempt)
         case finished(SubtaskAttempt)
-        /// What the map made of it is on a disk, whatever becomes of the attempt.
+        /// The map's output for the split is on disk and outlives the attempt.
         case stored
     }
 
-    /// Those that wait, of the splits that the same workers can read.
+    /// A queue of the waiting splits that the same set of workers can read.
     private struct Queue {
-        /// Of those workers; nil: all.
+        /// The indexes of the workers that can read these splits, or nil for all workers.
         let places: Set<Int>?
 
-        /// Positions, the next to hand out last.
+        /// The positions of the splits.
+        ///
+        /// The last one is assigned next.
         var waiting: [Int] = []
         var weightBytes: Int64 = 0
 
@@ -34,7 +34,9 @@ struct SplitPool: Sendable {
     /// The queue of each split, by position.
     private var queueIndices: [Int] = []
 
-    /// Positions of those whose output was lost: they come last, as that may be found again before their turn.
+    /// The positions of the splits whose output was lost.
+    ///
+    /// They are assigned last, because the output may be found again before then.
     private var returned: Set<Int> = []
     private(set) var finishedCount = 0
     private(set) var finishedWeightBytes: Int64 = 0
@@ -70,25 +72,27 @@ struct SplitPool: Sendable {
 
     func weight(of id: SplitID) -> Int64 { self.positions[id].map { self.splits[$0].weightBytes } ?? 0 }
 
-    /// How many wait that the worker at a place can read.
+    /// Returns the number of waiting splits that the worker with index `place` can read.
     func waitingCount(at place: Int) -> Int {
         self.queues.reduce(0) { $0 + ($1.isOpen(to: place) ? $1.waiting.count : 0) }
     }
 
-    /// Whether the worker at a place can read all of these.
+    /// Whether the worker with index `place` can read all of these splits.
     func areReadable(_ ids: [SplitID], at place: Int) -> Bool {
         ids.allSatisfy { id in self.positions[id].map { self.splits[$0].places?.contains(place) ?? true } ?? false }
     }
 
-    /// Whether these are splits of the source that nobody has touched.
+    /// Whether all of these are splits of the source that are still waiting.
     func areWaiting(_ ids: [SplitID]) -> Bool {
         ids.allSatisfy { id in self.positions[id].map { self.states[$0] == .waiting } ?? false }
     }
 
-    /// Hands the next group to an attempt on the worker at a place; empty when none waits that it can read.
+    /// Assigns the next group of splits to an attempt on the worker with index `place`.
     ///
-    /// What few workers can read goes first. A group shrinks with what is left, so that the readers end at about the same time: it
-    /// takes at most half of a reader's fair share.
+    /// The group is empty if the worker can read no waiting split.
+    ///
+    /// Splits that few workers can read are assigned first. A group takes at most half of a reader's fair share of the
+    /// remaining splits, so that the readers finish at about the same time.
     mutating func take(
         for attempt: SubtaskAttempt,
         at place: Int = 0,
@@ -117,9 +121,9 @@ struct SplitPool: Sendable {
 
     private func placeCount(_ queue: Int) -> Int { self.queues[queue].places?.count ?? .max }
 
-    /// Notes that an attempt read a split to its end; a second report changes nothing.
+    /// Records that an attempt has read a split completely, and returns whether this was the first such report.
     ///
-    /// - Returns: Whether it was the first report.
+    /// Duplicates have no effect.
     mutating func finish(_ id: SplitID, by attempt: SubtaskAttempt) -> Bool {
         guard let position = self.positions[id] else { preconditionFailure("only splits of the source are read") }
         if self.states[position] == .finished(attempt) { return false }
@@ -134,9 +138,10 @@ struct SplitPool: Sendable {
         self.finishedWeightBytes += Int64(change) * self.splits[position].weightBytes
     }
 
-    /// Takes back everything that attempts of these subtasks were given, read or not: their output is lost.
+    /// Takes back all splits that were assigned to attempts of these subtasks, whether finished or not, because their
+    /// output is lost.
     ///
-    /// What they have stored stays.
+    /// Splits with stored output are not affected.
     mutating func takeBack(from subtasks: Set<SubtaskID>) {
         self.takeBack { state in
             switch state {
@@ -189,7 +194,7 @@ struct SplitPool: Sendable {
 // MARK: Splits whose output is stored
 
 extension SplitPool {
-    /// Notes that the output of these is on a disk, whoever has read them.
+    /// Records that the output of these splits is on disk, regardless of which attempt read them.
     mutating func store(_ ids: [SplitID]) {
         var found: Set<Int> = []
         for position in ids.compactMap({ self.positions[$0] }) {
@@ -209,7 +214,7 @@ extension SplitPool {
         for index in self.queues.indices { self.queues[index].waiting.removeAll { found.contains($0) } }
     }
 
-    /// Takes back splits whose output is gone.
+    /// Takes back splits whose stored output has been lost.
     mutating func lose(_ ids: [SplitID]) {
         for position in ids.compactMap({ self.positions[$0] }) where self.states[position] == .stored {
             self.returned.insert(position)
@@ -218,7 +223,7 @@ extension SplitPool {
         self.sortWaiting()
     }
 
-    /// Has an attempt go on alone with what it read beside another one.
+    /// Transfers splits to the attempt that has been reading them speculatively.
     mutating func give(read: [SplitID], open: [SplitID], to attempt: SubtaskAttempt) {
         for (ids, isRead) in [(read, true), (open, false)] {
             for position in ids.compactMap({ self.positions[$0] }) {

@@ -1,11 +1,11 @@
 package import JobPlan
 
-/// A stage as far as coordinating it needs to know it.
+/// The properties of a stage that the coordinator needs.
 package struct StageShape: Hashable, Sendable {
-    /// At least 1.
+    /// The number of subtasks, at least 1.
     package let parallelism: Int
 
-    /// Whether its subtasks read splits; the others read what earlier stages send.
+    /// Whether the subtasks read splits instead of records from earlier stages.
     package let readsSplits: Bool
 
     package init(parallelism: Int, readsSplits: Bool) {
@@ -16,7 +16,7 @@ package struct StageShape: Hashable, Sendable {
 }
 
 extension JobGraph {
-    /// The shapes of its stages, in their order.
+    /// The shapes of the stages, in stage order.
     package var stageShapes: [StageShape] {
         self.stages.map { StageShape(parallelism: $0.parallelism, readsSplits: $0.input == .splits) }
     }

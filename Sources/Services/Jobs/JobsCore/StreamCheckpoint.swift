@@ -4,21 +4,27 @@ import WireFormat
 
 /// A checkpoint of a stream, and the nodes that have a copy of it.
 ///
-/// It exists if and only if the log says so; the state itself lies in files on those nodes.
+/// The checkpoint exists if and only if it is recorded in the log. The state itself is stored in files on those nodes.
 package struct StreamCheckpoint: Hashable, Sendable {
     package static let nameBytesLimit = 1_024
     package static let holdersLimit = 64
 
-    /// The job that wrote it: one that goes on where another was stopped begins with that one's checkpoints.
+    /// The job that wrote the checkpoint.
+    ///
+    /// A job that resumes from another job starts with that job's checkpoints.
     package var job: UInt64
 
-    /// What the program calls the stream.
+    /// The name of the stream in the program.
     package var stream: String
 
-    /// Checkpoints of one stream are numbered in ascending order.
+    /// The number of the checkpoint.
+    ///
+    /// Numbers increase within a stream.
     package var number: Int64
 
-    /// A hash of its manifest: whatever else bears the number was given up.
+    /// A hash of the manifest.
+    ///
+    /// Any other checkpoint with the same number was abandoned.
     package var digest: UInt64
     package var holders: [ReplicaID]
 

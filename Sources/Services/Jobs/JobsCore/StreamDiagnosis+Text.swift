@@ -1,15 +1,15 @@
 internal import CoreTypes
 
 extension StreamDiagnosis.Verdict: CustomStringConvertible {
-    /// How much it matters to whoever runs the stream.
+    /// The severity of a verdict.
     package enum Weight: String, Hashable, Sendable {
-        /// All is well.
+        /// There is no problem.
         case none
-        /// So it is, and nothing is to be done.
+        /// The verdict is informational and needs no action.
         case note
-        /// It holds the stream back.
+        /// The problem slows the stream down.
         case warning
-        /// It can't go on like this.
+        /// The problem prevents the stream from working.
         case problem
     }
 
@@ -25,7 +25,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         }
     }
 
-    /// Whether it only says that nothing comes.
+    /// Whether the verdict only reports a lack of input.
     var isOfSilence: Bool {
         switch self {
         case .idleSplits, .noData: true
@@ -33,7 +33,7 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
         }
     }
 
-    /// What it is, what follows from it, and what can be done.
+    /// The finding, its consequence and a possible remedy.
     package var description: String {
         switch self {
         case .notRunning(let age):

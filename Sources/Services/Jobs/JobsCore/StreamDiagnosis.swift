@@ -1,69 +1,76 @@
-/// Why a stream is slow, late or stuck: a pure judgement of its figures.
+/// A diagnosis of why a stream is slow, late or stuck, computed purely from its metrics.
 package struct StreamDiagnosis: Hashable, Sendable {
     package enum Verdict: Hashable, Sendable {
-        /// Nobody has written the figures for so many milliseconds: it doesn't run, or hangs.
+        /// The metrics have not been updated for `age` milliseconds, so the stream is not running or is hung.
         case notRunning(age: Int64)
         case ended(state: String)
-        /// It reads nothing yet: it waits for its source or its sink.
+        /// The stream is not reading yet because it is waiting for its source or sink.
         case starting(reason: String?)
-        /// So many keys wait in windows, the first of which closes with a record of this event time; so many splits have been
-        /// silent for so many milliseconds.
+        /// Keys are waiting in open windows, the first of which closes at event time `closingTime`.
+        ///
+        /// `silentCount` splits have been silent for `milliseconds`.
         case windowsOpen(keys: Int64, closingTime: Int64, silentCount: Int64, milliseconds: Int64)
-        /// It takes its last checkpoint, or fires its windows.
+        /// The stream is taking its final checkpoint or firing its windows.
         case stopping
         case brokerAway(reason: String)
         case checkpointsFailing(reason: String)
-        /// The newest is so many milliseconds old; nil: there is none yet.
+        /// The newest checkpoint is `age` milliseconds old.
+        ///
+        /// `age` is nil if there is no checkpoint yet.
         case checkpointOverdue(age: Int64?)
-        /// The sink takes less than the windows write.
+        /// The sink cannot keep up with the windows.
         case slowSink(percent: Int64)
-        /// The output of a checkpoint has been under way for so many milliseconds.
+        /// The delivery of a checkpoint's output has been in progress for this many milliseconds.
         case slowDelivery(milliseconds: Int64)
-        /// The windows take less than is read.
+        /// The windows cannot keep up with the source.
         case slowWindows(percent: Int64)
-        /// So does one subtask of so many, which gets this share of the records.
+        /// One of `count` subtasks receives this percentage of the records and cannot keep up with the source.
         case slowSubtask(operator: String, subtask: Int64, count: Int64, percent: Int64)
-        /// Splits wait for the one that is furthest behind.
+        /// Splits are waiting for the split whose event time lags most.
         case driftLimit(held: Int64, split: String?)
-        /// Records come, and event time doesn't move: this split holds it back.
+        /// Records are arriving, but this split keeps event time from advancing.
         case splitHoldsTime(String, milliseconds: Int64)
-        /// Some splits are silent, and no longer hold time back.
+        /// Some splits are idle and no longer hold event time back.
         case idleSplits(Int64, of: Int64)
-        /// Nothing came for so many milliseconds, and nothing is there.
+        /// No input has arrived for this many milliseconds, and none is available.
         case noData(milliseconds: Int64)
-        /// Records are there, and none was read for so many milliseconds.
+        /// Records are available, but none has been read for this many milliseconds.
         case readingStands(milliseconds: Int64, lag: Int64)
-        /// So many records wait to be read; about so many seconds at the present rate.
+        /// This many records are waiting to be read, which takes about `seconds` at the current rate.
         case lag(records: Int64, seconds: Int64?)
-        /// An operator has passed no record on, which is normal for one that looks for rare events.
+        /// An operator has not emitted any record, which is normal for one that filters for rare events.
         case dropsEverything(String)
-        /// The program does not fit its records, as the text explains.
+        /// The program does not match its input records.
+        ///
+        /// The text explains how.
         case finding(String)
         case nothingAmiss
     }
 
-    /// The most important first; never empty.
+    /// The verdicts, most important first.
+    ///
+    /// The list is never empty.
     package let verdicts: [Verdict]
 
-    /// Figures older than this are nobody's any more.
+    /// The age at which metrics are considered stale.
     package static let staleMilliseconds: Int64 = 10_000
     private static let silenceMilliseconds: Int64 = 10_000
     private static let stillMilliseconds: Int64 = 10_000
 
-    /// Whoever asks so long after the last record wants to know what is to come.
+    /// The time without input after which the diagnosis reports the open windows.
     private static let quietMilliseconds: Int64 = 3_000
     private static let deliveryMilliseconds: Int64 = 10_000
 
-    /// Percent of the time for which somebody waits from which on it matters.
+    /// The percentage of waiting time from which backpressure is reported.
     private static let pressureLimit: Int64 = 30
 
-    /// Checkpoints may be late by so many intervals.
+    /// The number of intervals after which a checkpoint is overdue.
     private static let overdueIntervals: Int64 = 3
 
-    /// A lag of less than this many seconds of input is none.
+    /// The lag, in seconds of input, below which no lag is reported.
     private static let lagSeconds: Int64 = 5
 
-    /// Judges a status at a moment, in milliseconds since 1970.
+    /// Evaluates a status at time `now`, in milliseconds since 1970.
     package init(_ status: StreamStatus, now: Int64) {
         let isStarting = ["created", "planned"].contains(status.state)
         guard isStarting || ["running", "stopping"].contains(status.state) else {
@@ -85,7 +92,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         found += Self.findings(status)
         found += Self.pressure(status)
         if let waiting = Self.openWindows(status) {
-            // Who is silent is said with it.
+            // This verdict already reports the silent splits.
             found += [waiting] + (Self.time(status) + Self.input(status)).filter { !$0.isOfSilence }
         } else {
             found += Self.time(status) + Self.input(status)
@@ -99,7 +106,7 @@ package struct StreamDiagnosis: Hashable, Sendable {
         return status.droppingOperator.map { [.dropsEverything($0)] + findings } ?? findings
     }
 
-    /// What whoever misses results wants to know: where nothing came out yet, or nothing comes in.
+    /// Explains missing results by reporting the open windows, if there has been no output yet or no recent input.
     private static func openWindows(_ status: StreamStatus) -> Verdict? {
         guard let keys = status.waitingKeys, keys > 0, let time = status.closingTime,
             (status.outputRecords ?? 0) == 0 || (status.silence ?? 0) > self.quietMilliseconds
@@ -133,7 +140,9 @@ package struct StreamDiagnosis: Hashable, Sendable {
         return found
     }
 
-    /// Which split a subtask reads doesn't depend on keys: only those behind it can be slow for that.
+    /// Returns a subtask that is slow because of key skew.
+    ///
+    /// The first operator is skipped because splits are not assigned by key.
     private static func slowSubtask(_ status: StreamStatus) -> Verdict? {
         for known in status.operators.dropFirst() {
             guard let uneven = known.uneven, let count = known.subtaskCount else { continue }

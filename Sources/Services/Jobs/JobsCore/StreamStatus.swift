@@ -1,21 +1,21 @@
-/// What is known of a running stream at a moment: what its view shows, and what ``StreamDiagnosis`` judges.
+/// A snapshot of a running stream, which its view displays and ``StreamDiagnosis`` evaluates.
 ///
-/// Its text is lines of a name and a value; those that aren't known are left out, and unknown names are passed over, so that
-/// versions of Weir can read each other's.
+/// In the text form, each line holds a name and a value. Unknown values are omitted and unknown names are skipped, so
+/// that different versions of Weir stay compatible.
 package struct StreamStatus: Hashable, Sendable {
     package var job = ""
 
-    /// The state of the job, `stopping` where it was asked to.
+    /// The state of the job, or `stopping` if a stop has been requested.
     package var state = ""
 
-    /// What it reads and writes, as people call it: topics, a path.
+    /// The human-readable names of the input and the output, such as topics or a path.
     package var input: String?
     package var output: String?
 
-    /// What hinders reading at present: a broker that can't be reached.
+    /// The problem that currently prevents reading, such as an unreachable broker.
     package var warning: String?
 
-    /// Why the newest checkpoint that was given up was, where none has completed since.
+    /// The reason why the last checkpoint was abandoned, if none has completed since.
     package var checkpointProblem: String?
 
     /// The split that holds event time back.
@@ -28,54 +28,64 @@ package struct StreamStatus: Hashable, Sendable {
     package var nilKeys: String?
     package var changedDefinitions: String?
 
-    /// Milliseconds since 1970 at which this was so.
+    /// The time of the snapshot in milliseconds since 1970.
     package var writtenAt: Int64?
     package var inputRecords: Int64?
     package var outputRecords: Int64?
     package var inputPerSecond: Int64?
     package var outputPerSecond: Int64?
 
-    /// Milliseconds since a record came, and since event time last moved.
+    /// The milliseconds since the last record arrived.
+    ///
+    /// `watermarkStill` is the time since event time last advanced.
     package var silence: Int64?
     package var watermark: Int64?
     package var watermarkStill: Int64?
     package var splitCount: Int64?
     package var idleCount: Int64?
 
-    /// Splits that have had nothing for a while, and for how many milliseconds all of these.
+    /// The number of splits that have had no records for a while.
+    ///
+    /// `splitSilence` is the time in milliseconds for which all of them have been silent.
     package var silentCount: Int64?
     package var splitSilence: Int64?
 
-    /// Keys in windows that weren't fired yet, and the event time of a record with which the first of these closes.
+    /// The number of keys in windows that have not fired yet.
+    ///
+    /// `closingTime` is the event time that closes the first of these windows.
     package var waitingKeys: Int64?
     package var closingTime: Int64?
 
-    /// Splits that wait because their time is ahead of others.
+    /// The number of splits that are paused because their event time is ahead of the others.
     package var heldCount: Int64?
 
-    /// Records that are there and weren't read yet.
+    /// The number of records that are available but have not been read yet.
     package var lagRecords: Int64?
 
-    /// For how much of the last seconds, in percent, reading waited for windows, and windows for a sink.
+    /// The percentage of the last few seconds in which the source waited for windows.
+    ///
+    /// `windowPressure` is the same for windows waiting for a sink.
     package var sourcePressure: Int64?
     package var windowPressure: Int64?
     package var lateRecords: Int64?
     package var rejectedRecords: Int64?
 
-    /// The newest complete checkpoint, the milliseconds since then, how long it took, and its bytes on disk.
+    /// The number of the newest complete checkpoint.
+    ///
+    /// The next properties give its age, duration and size on disk.
     package var checkpoint: Int64?
     package var checkpointAge: Int64?
     package var checkpointMilliseconds: Int64?
     package var checkpointBytes: Int64?
     package var checkpointInterval: Int64?
 
-    /// Milliseconds for which the output of a checkpoint has been under way to its sink.
+    /// The milliseconds for which the delivery of a checkpoint's output to its sink has been in progress.
     package var delivering: Int64?
 
-    /// Milliseconds from the start of this run to the first record that it took; nil before that.
+    /// The milliseconds from the start of this run to its first record, or nil until that record arrives.
     package var recoveryMilliseconds: Int64?
 
-    /// The one that reads first.
+    /// The operators, starting with the source.
     package var operators: [OperatorStatus] = []
 
     package init() {}
@@ -87,20 +97,20 @@ package struct StreamStatus: Hashable, Sendable {
         case number(Int64?)
     }
 
-    /// Everything by name, in the same order always.
+    /// All fields with their names, in a fixed order.
     package var fields: [(name: String, value: Field)] {
         [("job", .text(self.job)), ("state", .text(self.state))]
             + Self.texts.map { ($0.name, .text(self[keyPath: $0.path])) }
             + Self.numbers.map { ($0.name, .number(self[keyPath: $0.path])) }
     }
 
-    /// What a field is called in JSON.
+    /// Returns the JSON member name of a field.
     package static func memberName(_ field: String) -> String {
         let parts = field.split(separator: "-")
         return parts.dropFirst().reduce(String(parts.first ?? "")) { $0 + $1.prefix(1).uppercased() + $1.dropFirst() }
     }
 
-    /// Reads the members that a node answers.
+    /// Creates a status from the JSON members of a node's response.
     package init(members: (_ name: String) -> Field?) {
         if case .text(let job) = members("job") { self.job = job ?? "" }
         if case .text(let state) = members("state") { self.state = state ?? "" }
@@ -142,10 +152,12 @@ package struct StreamStatus: Hashable, Sendable {
         ]
     }
 
-    /// More than any text needs: what is longer isn't read.
+    /// The maximum size of a status text that is read.
+    ///
+    /// No valid status is this large.
     package static let byteLimit = 64 << 10
 
-    /// Longer texts are cut.
+    /// The length at which string values are truncated.
     private static let textLimit = 2_000
 
     package var text: String {
@@ -167,7 +179,7 @@ package struct StreamStatus: Hashable, Sendable {
         String(text.prefix(self.textLimit).map { $0.isNewline ? " " : $0 })
     }
 
-    /// - Returns: Nil where the text isn't a status.
+    /// Parses the text form, or returns nil if the text is not a status.
     package init?(parsing text: String) {
         let lines = text.split(separator: "\n")
         guard lines.first == "weir-stream-status 1" else { return nil }

@@ -1,17 +1,17 @@
 package import CoreTypes
 
 extension StreamSupervisor {
-    /// Why a program begins again.
+    /// The reason for a restart of a program.
     package struct Restart: Hashable, Sendable {
         package let reason: String
 
-        /// What the program said when it failed; nil where it was lost otherwise.
+        /// The program's failure report, or nil if it ended without one.
         package let detail: String?
 
-        /// Where it ran, or was to run.
+        /// The node on which the program ran or was about to run.
         package let node: ReplicaID?
 
-        /// Whether it may fail for the same reason again: its node wasn't lost.
+        /// Whether the cause may recur, which is assumed unless the node was lost.
         package let isFailure: Bool
 
         package init(reason: String, detail: String?, node: ReplicaID?, isFailure: Bool) {

@@ -1,47 +1,52 @@
 package import CoreTypes
 
-/// Keeps a program with streams running on one node of a cluster, and what it has to remember on several.
+/// A pure state machine that keeps a program with streams running on one node of a cluster and replicates its state to
+/// others.
 ///
-/// One worker process runs the whole program. Each checkpoint that it writes is copied to other nodes, then committed in the log,
-/// and only then does the worker go on to what can't be taken back. A worker that is lost begins again where it was, as everything
-/// is there; when it is lost once more, or its node is, another one that has a copy runs the program from there. Lives are the
-/// worker processes in their order: what is told of an earlier one is ignored.
+/// One worker process runs the whole program. Each checkpoint that it writes is copied to other nodes and then
+/// committed in the log. Only then does the worker perform irreversible actions. A lost worker restarts on the same
+/// node, where all of its state is. If it is lost again, or if its node is lost, the program moves to another node that
+/// has a copy. The worker processes are numbered by incarnation, and reports about an earlier incarnation are ignored.
 package struct StreamSupervisor: Sendable {
     package struct Configuration: Hashable, Sendable {
-        /// Nodes beside the worker's that get a copy of each checkpoint, where there are as many.
+        /// The number of nodes, in addition to the worker's, that receive a copy of each checkpoint, if that many are
+        /// available.
         package var copyCount = 2
 
-        /// Workers in a row that may end without a new checkpoint before the job fails; lost nodes don't count.
+        /// The number of consecutive workers that may end without a new checkpoint before the job fails, excluding lost
+        /// nodes.
         ///
-        /// They last longer than the worker of a frozen manager, which holds what this one writes to.
+        /// Together these attempts outlast the worker of a frozen manager, which may still hold this job's sinks.
         package var fruitlessLimit = 8
 
-        /// Milliseconds in which only one lost worker begins again on its node: a second one may have ended for the same reason.
+        /// The period in milliseconds within which a lost worker restarts on the same node only once, since a second
+        /// loss may have the same cause.
         package var returnInterval: Int64 = 600_000
 
-        /// Milliseconds from the first such end to the next start: most that end so don't do it again, and nobody has to wait.
+        /// The restart delay in milliseconds after a first failure, which usually does not recur.
         package var firstPause: Int64 = 0
 
-        /// The same from the second end on, doubled each time.
+        /// The delay after the second failure, doubled for each further failure.
         package var pauseMinimum: Int64 = 400
         package var pauseMaximum: Int64 = 10_000
 
-        /// Milliseconds for which a worker may say nothing: from its start to its first message, and from then on.
+        /// The milliseconds that a worker may be silent before its first message, and between later messages.
         package var startTimeout: Int64 = 30_000
         package var silenceTimeout: Int64 = 10_000
 
-        /// Milliseconds after which a checkpoint does with the copies that there are; those under way go on.
+        /// The milliseconds after which a checkpoint proceeds with the finished copies, while the others continue.
         package var copyTimeout: Int64 = 60_000
 
-        /// Milliseconds that a program stays on a node before it moves to one with more free slots: it does some of its work again then.
+        /// The minimum milliseconds on a node before a move to one with more free slots, since a move repeats some
+        /// work.
         package var stayInterval: Int64 = 600_000
 
-        /// Milliseconds that a program may take to stop.
+        /// The milliseconds that a program may take to stop.
         package var stopTimeout: Int64 = 120_000
 
         package init() {}
 
-        /// As whoever submitted the job wants it, where that says something.
+        /// Creates the default configuration, overridden by the values that the job's restart policy sets.
         package init(_ policy: RestartPolicy) {
             if let limit = policy.limit { self.fruitlessLimit = Int(limit) + 1 }
             guard let delays = policy.delays else { return }
@@ -51,19 +56,19 @@ package struct StreamSupervisor: Sendable {
         }
     }
 
-    /// What a node is to have on its disk.
+    /// A command that specifies the checkpoints that a node must have on its disk.
     package struct CopyOrder: Hashable, Sendable {
-        /// Names it in the answer.
+        /// The number that identifies the command in the reply.
         package let number: UInt64
         package let node: ReplicaID
 
-        /// Those that must be there; what is missing is read from their holders.
+        /// The checkpoints that must be present; missing ones are read from their holders.
         package let checkpoints: [StreamCheckpoint]
 
-        /// Those that may stay; all others of the same streams are removed.
+        /// The checkpoints that may remain; all others of the same streams are removed.
         package var spared: [StreamCheckpoint] = []
 
-        /// Whether the node is about to run the program: then everything else that it has of the job is removed.
+        /// Whether the node is about to run the program, in which case all of its other state for the job is removed.
         package var isForWorker = false
 
         package init(number: UInt64, node: ReplicaID, checkpoints: [StreamCheckpoint]) {
@@ -74,21 +79,21 @@ package struct StreamSupervisor: Sendable {
     }
 
     package enum Input: Hashable, Sendable {
-        /// Milliseconds of a clock that never goes back; the first input, and several times a second.
+        /// The time in milliseconds of a monotonic clock, passed first and then several times a second.
         case tick(now: Int64)
-        /// The nodes that are up, in ascending order; those that lack its labels or input keep copies, and don't run the program.
+        /// The nodes that are up, in ascending order; those lacking the program's labels or input only store copies.
         case present([ReplicaID], lacking: Set<ReplicaID> = [])
-        /// The worker has said something.
+        /// A message has arrived from the worker.
         case heard(life: Int)
-        /// The worker has written a checkpoint, and waits for the answer; it has no holders yet.
+        /// The worker has written a checkpoint, which has no holders yet, and is waiting for the reply.
         case published(StreamCheckpoint, life: Int)
-        /// What came of an order; nil where the node has everything.
+        /// The result of a copy command, with a nil `problem` on success.
         case copied(UInt64, problem: String?)
-        /// What came of ``Effect/log(_:)``: false where another run counts, or nobody knows.
+        /// The result of ``Effect/log(_:)``, which is not committed if the run is superseded or the outcome is unknown.
         case logged(StreamCheckpoint, isCommitted: Bool)
-        /// The worker's process is gone.
+        /// The worker's process has exited.
         case workerEnded(life: Int, how: String, isNodeLost: Bool)
-        /// The program has come to its end.
+        /// The program has ended.
         case programEnded(life: Int, JobCatalog.Job.State, detail: String)
         case stopRequested
     }
@@ -97,28 +102,28 @@ package struct StreamSupervisor: Sendable {
         case copy(CopyOrder)
         /// Start a worker.
         case launch(life: Int, node: ReplicaID)
-        /// Propose that a checkpoint exists.
+        /// Propose the checkpoint to the log.
         case log(StreamCheckpoint)
-        /// Tell the worker what became of its checkpoint.
+        /// Notify the worker of the outcome of its checkpoint.
         case answer(StreamCheckpoint, isStored: Bool)
-        /// Ask the program to stop behind a last checkpoint.
+        /// Ask the program to stop after a final checkpoint.
         case stop
-        /// End the worker's process by force.
+        /// Kill the worker's process.
         case endWorker(life: Int)
-        /// The job has ended, as its program says.
+        /// End the job with the state and result that its program reported.
         case end(JobCatalog.Job.State, detail: String)
-        /// The job has failed, for this reason.
+        /// Fail the job for this reason.
         case giveUp(String)
-        /// Begin a new run from what the log says: this one doesn't know it.
+        /// Start a new run from the log, because this run no longer knows what the log contains.
         case abandon
-        /// The program begins again, for this reason.
+        /// Report that the program restarts for this reason.
         case restart(Restart)
-        /// For people.
+        /// Log a human-readable message.
         case note(String)
     }
 
     private enum Phase: Hashable {
-        /// No node is chosen before then.
+        /// No node is chosen before this time.
         case pausing(until: Int64)
         case preparing(ReplicaID, order: UInt64)
         case running(ReplicaID)
@@ -133,10 +138,10 @@ package struct StreamSupervisor: Sendable {
 
     private let configuration: Configuration
 
-    /// Chooses among nodes that are as good as each other.
+    /// The seed that breaks ties between equally suitable nodes.
     private let seed: UInt64
 
-    /// As they are when a step is made.
+    /// The free slots at the time of the current step.
     package var freeSlots = FreeSlots()
 
     /// Whether the first failure is final although there are checkpoints, because a replaced job is waiting to resume.
@@ -151,30 +156,30 @@ package struct StreamSupervisor: Sendable {
     private var committed: [String: StreamCheckpoint]
     private var publications: [String: Publication] = [:]
 
-    /// Checkpoints that may be in the log: nothing begins before that is known.
+    /// The number of proposed checkpoints whose outcome must be known before a worker starts.
     private var loggingCount = 0
     private var lastOrder: UInt64 = 0
     private var life = 0
     private var fruitlessCount = 0
     private var lastNode: ReplicaID?
 
-    /// Whether only the worker was lost there, for the first time in a while.
+    /// Whether the last node may be reused, because only the worker was lost there and for the first time in a while.
     private var isLastNodeFit = false
     private var returnedAt: Int64?
 
-    /// Nodes whose last copy failed: others are asked first.
+    /// The nodes whose last copy failed, which are chosen last.
     private var unfitNodes: Set<ReplicaID> = []
 
-    /// What the program said when it failed last; nil where its worker was lost otherwise.
+    /// The program's report of its last failure, or nil if its worker was lost without one.
     private var failureDetail: String?
     private var heardAt: Int64 = 0
     private var hasConnected = false
     private var stoppingSince: Int64?
 
-    /// Whether the program never ran before: what it fails with then, it fails with again.
+    /// Whether the program has never run before, in which case a failure is assumed to be permanent.
     private let isNew: Bool
 
-    /// `checkpoints` are those that the log has of the job when the run begins, and `isNew` says that it is the first.
+    /// Creates a supervisor from the job's checkpoints in the log; `isNew` marks the job's first run.
     package init(
         job: UInt64,
         checkpoints: [StreamCheckpoint],
@@ -187,7 +192,7 @@ package struct StreamSupervisor: Sendable {
         self.committed = Dictionary(checkpoints.map { ($0.stream, $0) }) { $1 }
     }
 
-    /// Where the program runs, or why it doesn't, for people.
+    /// A human-readable phrase that states where the program is running or why it is not.
     package var situation: String {
         switch self.phase {
         case .running(let node): "runs on node \(node)"
@@ -214,7 +219,7 @@ package struct StreamSupervisor: Sendable {
             guard life == self.life else { return [] }
             self.heardAt = self.now
             defer { self.hasConnected = true }
-            // What it was told before there was a connection is lost.
+            // A stop request that was sent before the worker connected has been lost.
             guard !self.hasConnected, self.stoppingSince != nil, case .running = self.phase else { return [] }
             return [.stop]
         case .published(let checkpoint, let life): return self.publish(checkpoint, life)
@@ -231,13 +236,14 @@ package struct StreamSupervisor: Sendable {
         }
     }
 
-    /// The news of a program's end may come behind that of its worker's.
+    /// Handles the end of the program, which may be reported after the exit of its worker.
     private mutating func ended(_ life: Int, _ state: JobCatalog.Job.State, _ detail: String) -> [Effect] {
         guard life == self.life else { return [] }
         let isFirst = self.isNew && (self.committed.isEmpty || self.failsFast) && self.life == 1
         if state == .failed, !isFirst, self.stoppingSince == nil {
             guard case .running = self.phase else { return [] }
-            // It may be the node's fault, or that moment's: a disk, a lock of whoever ran before.
+            // The cause may be specific to the node or temporary, such as a disk error or a lock that an earlier run
+            // holds.
             self.failureDetail = detail
             return self.lose("its program failed", detail, isNodeLost: false)
         }
@@ -245,7 +251,7 @@ package struct StreamSupervisor: Sendable {
         return [.end(state, detail: detail)]
     }
 
-    // MARK: Places
+    // MARK: Placement
 
     private mutating func placeIfDue() -> [Effect] {
         guard case .pausing(let end) = self.phase, self.now >= end, self.loggingCount == 0,
@@ -256,10 +262,10 @@ package struct StreamSupervisor: Sendable {
         return [.copy(order)]
     }
 
-    /// Where the program may run.
+    /// The nodes on which the program may run.
     private var places: [ReplicaID] { self.nodes.filter { !self.lacking.contains($0) } }
 
-    /// A node that was started again may have other labels, and be known by those of before for a moment.
+    /// Leaves a node that lacks the required labels or input, as a restarted node may briefly show its old labels.
     private mutating func leaveLackingPlace() -> [Effect] {
         switch self.phase {
         case .running(let node) where self.lacking.contains(node):
@@ -270,9 +276,10 @@ package struct StreamSupervisor: Sendable {
         }
     }
 
-    /// A node that has what the program goes on from: the last one while that is fit.
+    /// Chooses a node, preferably one that has the program's checkpoints.
     ///
-    /// Then it is another where there is one, as the last may be the reason.
+    /// The last node is reused while it is considered healthy. Otherwise it is avoided if possible, since it may be the
+    /// cause of the failure.
     private func choosePlace() -> ReplicaID? {
         guard self.missing == nil else { return nil }
         var places = self.places.filter { node in self.committed.values.allSatisfy { $0.holders.contains(node) } }
@@ -282,7 +289,7 @@ package struct StreamSupervisor: Sendable {
         return self.freeSlots.best(of: places, seed: self.seed)
     }
 
-    /// Where the program runs, or is about to.
+    /// The node on which the program is running or about to run.
     package var place: ReplicaID? {
         switch self.phase {
         case .preparing(let node, _), .running(let node): node
@@ -290,7 +297,7 @@ package struct StreamSupervisor: Sendable {
         }
     }
 
-    /// Goes to a node with more free slots, as one that has come back: behind a checkpoint, when there is least to do again.
+    /// Moves the program to a node with more free slots right after a checkpoint, when the least work is repeated.
     private mutating func moveIfWorthwhile() -> [Effect] {
         guard case .running(let node) = self.phase, self.stoppingSince == nil, self.publications.isEmpty,
             self.now - self.placedAt >= self.configuration.stayInterval
@@ -302,7 +309,7 @@ package struct StreamSupervisor: Sendable {
         return [.endWorker(life: self.life)] + self.lose("another node has more free slots", isNodeLost: true)
     }
 
-    /// A checkpoint that no node has which is up.
+    /// A checkpoint whose holders are all down, if there is one.
     private var missing: StreamCheckpoint? {
         self.committed.values.sorted { $0.stream < $1.stream }.first { checkpoint in
             !checkpoint.holders.contains { self.nodes.contains($0) }
@@ -344,7 +351,7 @@ package struct StreamSupervisor: Sendable {
         return effects + self.logIfCopied(checkpoint.stream)
     }
 
-    /// Those first that have most of it from the last time.
+    /// Returns the nodes to copy a checkpoint to, preferring those that already have most of its data.
     private func peers(of node: ReplicaID, for stream: String) -> [ReplicaID] {
         let known = self.committed[stream]?.holders ?? []
         let others = self.nodes.filter { $0 > node } + self.nodes.filter { $0 < node }
@@ -392,14 +399,14 @@ package struct StreamSupervisor: Sendable {
     private mutating func logged(_ checkpoint: StreamCheckpoint, _ isCommitted: Bool) -> [Effect] {
         self.loggingCount -= 1
         guard isCommitted else {
-            // It may have been committed all the same: the worker mustn't go on as if it hadn't.
+            // The checkpoint may have been committed anyway, so the worker must not continue as if it had not been.
             self.phase = .ended
             return [.endWorker(life: self.life), .abandon]
         }
         self.committed[checkpoint.stream] = checkpoint
         self.fruitlessCount = 0
         self.failureDetail = nil
-        // Of a worker that is lost nobody waits for the answer.
+        // If the worker has been lost, there is no need to reply.
         guard self.publications.removeValue(forKey: checkpoint.stream) != nil else { return self.placeIfDue() }
         return [.answer(checkpoint, isStored: true)] + self.moveIfWorthwhile()
     }
@@ -461,7 +468,7 @@ package struct StreamSupervisor: Sendable {
             + self.lose("nothing was heard of its worker for \(limit / 1_000) s", isNodeLost: false)
     }
 
-    /// Nobody waits for a slow disk: what it gets later helps the next checkpoint.
+    /// Stops waiting for copies that have timed out, although their data still speeds up the next checkpoint.
     private mutating func giveUpCopies() -> [Effect] {
         let late = self.publications.filter {
             !$0.value.orders.isEmpty && self.now - $0.value.startedAt >= self.configuration.copyTimeout

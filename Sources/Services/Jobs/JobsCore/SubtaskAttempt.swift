@@ -1,6 +1,8 @@
 package import CoreTypes
 
-/// One try at running one subtask: what workers are told to run and what they report about.
+/// One attempt to run one subtask.
+///
+/// Workers are instructed to run attempts and report about them.
 package struct SubtaskAttempt: Hashable, Sendable {
     package let subtask: SubtaskID
     package let attempt: AttemptNumber
@@ -11,14 +13,16 @@ package struct SubtaskAttempt: Hashable, Sendable {
     }
 }
 
-/// A split as far as handing it out needs to know it.
+/// The properties of a split that are needed to assign it.
 package struct SplitDescriptor: Hashable, Sendable {
     package let id: SplitID
 
-    /// How much work it is; not negative.
+    /// The amount of work in the split.
+    ///
+    /// It must not be negative.
     package let weightBytes: Int64
 
-    /// The places of the workers that can read it, of which each has a reader; nil: all can.
+    /// The indexes of the workers that can read the split, each of which has a reader, or nil if all workers can.
     package let places: Set<Int>?
 
     package init(id: SplitID, weightBytes: Int64, places: Set<Int>? = nil) {
@@ -30,25 +34,27 @@ package struct SplitDescriptor: Hashable, Sendable {
     }
 }
 
-/// Why a job, or one attempt of it, failed.
+/// The reason why a job or one of its attempts failed.
 package struct JobFailure: Error, Hashable, Sendable {
     package enum Cause: String, Hashable, Sendable {
-        /// The program or its input is wrong: trying again gives the same.
+        /// The program or its input is wrong, so a retry would fail in the same way.
         case userError
-        /// A source, a sink or the machine failed: trying again may help.
+        /// A source, a sink or the machine failed, so a retry may help.
         case transient
-        /// Trying again can't help: a full disk, a missing permission.
+        /// A retry cannot help, for example with a full disk or a missing permission.
         case permanent
-        /// Whoever read the output has gone away: nobody wants the rest.
+        /// The reader of the output has closed it, so the rest is not needed.
         case readerGone
     }
 
     package let cause: Cause
 
-    /// What was attempted, what happened, what to do.
+    /// A message that states what was attempted, what happened and what to do.
     package let message: String
 
-    /// Where one worker process after the other was lost; empty for other reasons.
+    /// The splits or subtasks on which worker processes were lost repeatedly.
+    ///
+    /// Empty for other failures.
     package let places: [WorkPlace]
 
     package init(_ cause: Cause, message: String, places: [WorkPlace] = []) {
@@ -58,9 +64,9 @@ package struct JobFailure: Error, Hashable, Sendable {
     }
 }
 
-/// What a subtask was at.
+/// The unit of work that a subtask was processing.
 package enum WorkPlace: Hashable, Sendable {
     case split(SplitID)
-    /// It had everything that it reads.
+    /// The subtask itself, after it had received all of its input.
     case subtask(SubtaskID)
 }

@@ -1,9 +1,11 @@
-/// How one subtask of an operator is doing: what shows a key that has most of the records.
+/// The metrics of one subtask of an operator, which reveal key skew.
 package struct SubtaskStatus: Hashable, Sendable, Codable {
-    /// From 0 on, among those of its operator.
+    /// The zero-based index of the subtask within its operator.
     package let number: Int64
 
-    /// What came to it, and for how much of the last seconds, in percent, it was at work.
+    /// The input that the subtask has received.
+    ///
+    /// `busyPercent` is the share of the last few seconds in which it was busy.
     package let records: Int64
     package let bytes: Int64
     package let busyPercent: Int64
@@ -15,12 +17,12 @@ package struct SubtaskStatus: Hashable, Sendable, Codable {
         self.busyPercent = busyPercent
     }
 
-    /// `0:12:345:67`, in the order of the properties.
+    /// The text form, such as `0:12:345:67`, in the order of the properties.
     var text: String {
         [self.number, self.records, self.bytes, self.busyPercent].map { String($0) }.joined(separator: ":")
     }
 
-    /// - Returns: Nil where the text isn't one.
+    /// Parses the text form, or returns nil if it is malformed.
     init?(parsing text: some StringProtocol) {
         let numbers = text.split(separator: ":").compactMap { Int64($0) }
         guard numbers.count == 4 else { return nil }
@@ -29,31 +31,35 @@ package struct SubtaskStatus: Hashable, Sendable, Codable {
 }
 
 extension OperatorStatus {
-    /// So many are told of one by one: those to which most came.
+    /// The number of subtasks that are reported individually.
+    ///
+    /// Those with the most input are chosen.
     private static let subtasksLimit = 16
 
-    /// More can't be in a text that a node wrote.
+    /// The highest subtask count that a valid status can contain.
     private static let subtaskCountLimit: Int64 = 1 << 20
 
-    /// The subtask with most records stands out from so much of the average on, and from so many records of all.
+    /// The share of the average, in percent, from which the largest subtask is considered skewed.
+    ///
+    /// It applies from `unevenRecords` records in total.
     private static let unevenPercent: Int64 = 150
     private static let unevenRecords: Int64 = 10_000
 
-    /// Takes what is known of all of its subtasks.
+    /// Stores the number of subtasks and the metrics of the largest ones.
     package mutating func tell(of subtasks: [SubtaskStatus]) {
         let largest = subtasks.sorted { ($1.records, $0.number) < ($0.records, $1.number) }.prefix(Self.subtasksLimit)
         self.subtaskCount = Int64(subtasks.count)
         self.subtasks = largest.sorted { $0.number < $1.number }
     }
 
-    /// The subtask to which most came, and its share of everything in percent; nil where nothing came, or nobody tells.
+    /// The subtask with the most input and its percentage of the total, or nil if there is no input or no report.
     package var largest: (subtask: Int64, percent: Int64)? {
         guard self.records > 0, let largest = self.subtasks?.max(by: { $0.records < $1.records }) else { return nil }
         let percent = (100 * Double(largest.records) / Double(self.records)).rounded()
         return (largest.number, Int64(min(max(percent, 0), 100)))
     }
 
-    /// The same where far more came to it than to others.
+    /// The largest subtask if it has received far more input than the others, otherwise nil.
     package var uneven: (subtask: Int64, percent: Int64)? {
         guard let count = self.subtaskCount, count > 1, self.records >= Self.unevenRecords, let largest = self.largest,
             largest.percent * count >= Self.unevenPercent
@@ -63,7 +69,7 @@ extension OperatorStatus {
 
     // MARK: Text
 
-    /// Their number, and then each that is known; nil where none is.
+    /// The number of subtasks followed by each reported subtask, or nil if none is known.
     var subtasksText: String? {
         guard let count = self.subtaskCount, let subtasks = self.subtasks else { return nil }
         return ([String(count)] + subtasks.map(\.text)).joined(separator: " ")

@@ -1,25 +1,29 @@
-/// Decides whether a batch program begins again that failed as soon as another node had taken it on.
+/// The retry policy for a batch program that fails immediately after another node has taken it over.
 ///
-/// What ran before may still hold what this one writes to: a manager that stood still gives it up when it goes on.
+/// The previous run may still hold the output. A stalled manager releases it when it resumes.
 package struct TakeoverPatience: Sendable {
     private let isTakenOver: Bool
     private var failureCount = 0
 
-    /// Together half a minute: whoever stands still for longer isn't waited for.
+    /// The maximum number of attempts, about half a minute in total.
+    ///
+    /// A manager that stalls for longer is not awaited.
     private static let failureLimit = 15
     package static let pauseMilliseconds: Int64 = 2_000
 
-    /// Whoever fails later than that has found its output free.
+    /// The time within which a failure is retried.
+    ///
+    /// A program that fails later must have found its output free.
     private static let quickFailure = Duration.seconds(5)
 
-    /// `isTakenOver`: Whether the job ran before.
+    /// Creates a policy.
+    ///
+    /// `isTakenOver` indicates that the job has run before.
     package init(isTakenOver: Bool) {
         self.isTakenOver = isTakenOver
     }
 
-    /// The program has failed after so much time.
-    ///
-    /// - Returns: Whether it is worth another attempt, after a pause.
+    /// Records that the program failed after `duration`, and returns whether to retry it after a pause.
     package mutating func failed(after duration: Duration) -> Bool {
         self.failureCount += 1
         return self.isTakenOver && self.failureCount < Self.failureLimit && duration < Self.quickFailure

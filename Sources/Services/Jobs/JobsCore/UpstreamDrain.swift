@@ -1,6 +1,8 @@
 package import CoreTypes
 
-/// Delays the stop of a stream until it has read the last output of the jobs that feed it; times are in milliseconds.
+/// A state machine that delays the stop of a stream until it has read the last output of the jobs that feed it.
+///
+/// Times are in milliseconds.
 package struct UpstreamDrain: Sendable {
     package enum Verdict: Hashable, Sendable {
         case wait
@@ -9,15 +11,15 @@ package struct UpstreamDrain: Sendable {
         case timedOut
     }
 
-    /// The time after the end of the upstream jobs within which a source learns of their last output.
+    /// The time after the end of the upstream jobs within which a source detects their last output.
     ///
-    /// It exceeds the time that a consumer needs for a fetch, and a followed directory for finding a new file.
+    /// It exceeds the time that a consumer needs for a fetch, and that a followed directory needs to find a new file.
     package static let settleMilliseconds: Int64 = 2_000
 
     /// The longest time that a stopping stream reads after its upstream jobs have ended.
     package static let catchUpLimit: Int64 = 30_000
 
-    /// The last time at which an upstream job was running; nil if the stream has read all of their output.
+    /// The last time at which an upstream job was running, or nil if the stream has read all of their output.
     private var upstreamSeenAt: Int64?
     private var stoppingSince: Int64?
 

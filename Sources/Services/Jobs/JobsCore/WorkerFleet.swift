@@ -1,11 +1,13 @@
 package import CoreTypes
 
-/// A worker process of a job: its place among them, and which one in this place it is.
+/// The identity of a job's worker process: its index among the job's workers, and its incarnation at that index.
 package struct WorkerID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// From 0.
+    /// The zero-based index of the worker.
     package let place: Int
 
-    /// From 1; the next one takes the place of one that was lost.
+    /// The incarnation, starting at 1.
+    ///
+    /// It increases when a lost worker is replaced.
     package let life: Int
 
     package init(place: Int, life: Int) {
@@ -20,7 +22,9 @@ package struct WorkerID: Hashable, Comparable, Sendable, CustomStringConvertible
     package var description: String { "\(self.place)/\(self.life)" }
 }
 
-/// Subtasks that are started together, and so exchange records: from 1.
+/// The number of a region, starting at 1.
+///
+/// A region is a set of subtasks that are started together and exchange records.
 package struct RegionNumber: RawRepresentable, Hashable, Comparable, Sendable {
     package let rawValue: Int
 
@@ -31,21 +35,22 @@ package struct RegionNumber: RawRepresentable, Hashable, Comparable, Sendable {
     package static func < (left: RegionNumber, right: RegionNumber) -> Bool { left.rawValue < right.rawValue }
 }
 
-/// Which of a job's workers runs which subtask.
+/// The assignment of a job's subtasks to its workers.
 package struct WorkerPlacement: Sendable {
     private let parallelisms: [Int]
     private let workerCount: Int
 
-    /// `workerCount` is at least 1.
+    /// Creates a placement for `workerCount` workers, which must be at least 1.
     package init(stages: [StageShape], workerCount: Int) {
         precondition(workerCount >= 1, "a job runs somewhere")
         self.parallelisms = stages.map(\.parallelism)
         self.workerCount = workerCount
     }
 
-    /// The place of an attempt: neighbours are on different ones, and what one stage leaves idle the next one uses.
+    /// Returns the index of the worker that runs an attempt.
     ///
-    /// Behind a shuffle the next attempt is on another one, if there is any.
+    /// Adjacent subtasks run on different workers, and each stage continues with the workers that the previous stage
+    /// left idle. Downstream of a shuffle, the next attempt runs on another worker if there is one.
     package func place(of attempt: SubtaskAttempt) -> Int {
         let subtask = attempt.subtask
         let before = self.parallelisms[..<subtask.stage.rawValue].reduce(0, +)
@@ -57,13 +62,15 @@ package struct WorkerPlacement: Sendable {
 extension WorkerID {
     /// Chooses a node for this worker.
     ///
-    /// Places take turns. A job that begins anew finds what it has stored on the nodes of before. So does a worker that replaces
-    /// another; the next one tries another node, as that may be the reason.
+    /// Worker indexes are assigned to nodes in round-robin order. A restarted job uses its previous nodes, where its
+    /// stored data is, and so does
+    /// the first replacement of a worker. The next replacement tries another node, since the node may be the cause of
+    /// the failure.
     ///
     /// - Parameters:
-    ///   - nodes: Those that will do, in ascending order.
-    ///   - before: Where the workers of the job's last run were, by their places.
-    /// - Returns: Nil where there is no node.
+    ///   - nodes: The suitable nodes, in ascending order.
+    ///   - before: The nodes of the previous run's workers, by worker index.
+    /// - Returns: The node, or nil if there is none.
     package func node(among nodes: [ReplicaID], before: [ReplicaID]) -> ReplicaID? {
         guard !nodes.isEmpty else { return nil }
         let first = before.indices.contains(self.place) ? nodes.firstIndex(of: before[self.place]) : nil
@@ -71,36 +78,41 @@ extension WorkerID {
     }
 }
 
-/// The worker processes of one job: which are needed, and which attempts each of them runs.
+/// A pure state machine that tracks which worker processes a job needs and which attempts each of them runs.
 ///
-/// Attempts that start together are a region. Its workers first open their ends of the exchange, all of them, and begin only then:
-/// nobody sends to somebody who doesn't know of it. A region of readers alone has no exchange: what one loses is no other's matter.
+/// Attempts that start together form a region. All workers of a region open their ends of the exchange before any of
+/// them starts, so no
+/// record is sent to a worker that does not expect it. A region with only readers has no exchange, so the loss of one
+/// worker does not affect the others.
 ///
 /// - Important: Perform effects in array order.
 package struct WorkerFleet: Sendable {
     package enum Input: Hashable, Sendable {
-        /// The attempts that one step of ``BatchCoordinator`` starts, and the places of workers that only send something to them.
+        /// The attempts that one step of ``BatchCoordinator`` starts, and the indexes of the workers that only send
+        /// records to them.
         case start([SubtaskAttempt], senders: [Int])
-        /// It was launched and can run subtasks.
+        /// The worker has been launched and can run subtasks.
         case ready(WorkerID)
-        /// It has opened its end of a region.
+        /// The worker has opened its end of a region.
         case opened(RegionNumber, by: WorkerID)
-        /// It has ended.
+        /// The worker has exited.
         case lost(WorkerID)
-        /// These attempts are to stop.
+        /// These attempts must stop.
         case cancel([SubtaskAttempt])
     }
 
     package enum Effect: Hashable, Sendable {
-        /// Start a process; answered by `ready` or `lost`.
+        /// Start a process, then report `ready` or `lost`.
         case launch(WorkerID)
         case open(RegionNumber, on: WorkerID)
         case begin(RegionNumber, on: WorkerID)
-        /// Stop attempts that the worker has opened or begun.
+        /// Stop attempts that the worker has opened or started.
         case cancel([SubtaskAttempt], on: WorkerID)
-        /// These attempts ended with their worker: none where it only sent something.
+        /// These attempts ended with their worker.
+        ///
+        /// The list is empty if the worker was only a sender.
         case lost([SubtaskAttempt], with: WorkerID)
-        /// These attempts will never begin.
+        /// These attempts were cancelled before they started.
         case cancelled([SubtaskAttempt])
     }
 
@@ -115,10 +127,10 @@ package struct WorkerFleet: Sendable {
         var presence = Presence.absent
     }
 
-    /// Attempts that start together, by the places of their workers.
+    /// A set of attempts that start together, grouped by worker index.
     private struct Region {
         enum Phase {
-            /// Some of its workers aren't ready.
+            /// Some of the region's workers are not ready yet.
             case waiting
             case opening
             case begun
@@ -130,13 +142,15 @@ package struct WorkerFleet: Sendable {
         var phase = Phase.waiting
         var opened: Set<Int> = []
 
-        /// False: one that the others exchange records with was lost, and they only wait for being stopped.
+        /// Whether all participants of the exchange are still present.
+        ///
+        /// If not, the remaining ones only wait to be stopped.
         var isComplete = true
 
         var places: [Int] { self.attempts.keys.sorted() }
         var isEmpty: Bool { self.attempts.values.allSatisfy(\.isEmpty) }
 
-        /// Forgets attempts, and says which they were.
+        /// Removes the matching attempts and returns them.
         mutating func remove(where isMeant: (SubtaskAttempt) -> Bool) -> [SubtaskAttempt] {
             var removed: [SubtaskAttempt] = []
             for place in self.places {
@@ -152,43 +166,47 @@ package struct WorkerFleet: Sendable {
     private var regions: [Region] = []
     private var regionCount = 0
 
-    /// `stages`: Of the job; `workerCount` is at least 1.
+    /// Creates a fleet for the `stages` of a job.
+    ///
+    /// `workerCount` must be at least 1.
     package init(stages: [StageShape], workerCount: Int) {
         self.placement = WorkerPlacement(stages: stages, workerCount: workerCount)
         self.members = Array(repeating: Member(), count: workerCount)
     }
 
-    /// The place of the worker that runs an attempt.
+    /// Returns the index of the worker that runs an attempt.
     package func place(of attempt: SubtaskAttempt) -> Int { self.placement.place(of: attempt) }
 
-    /// The places of the subtasks that take records in a region, by their indices.
+    /// Returns the worker index of each subtask that receives records in a region, keyed by subtask index.
     package func consumers(of region: RegionNumber) -> [Int: Int] {
         let region = self.regions.first { $0.number == region }
         let attempts = region?.attempts.values.flatMap(\.self).filter { $0.subtask.stage.rawValue > 0 } ?? []
         return Dictionary(attempts.map { ($0.subtask.index, self.place(of: $0)) }) { $1 }
     }
 
-    /// The places that take part in a region.
+    /// Returns the indexes of the workers that take part in a region.
     package func places(of region: RegionNumber) -> [Int] { self.regions.first { $0.number == region }?.places ?? [] }
 
-    /// What a worker runs in a region; empty where it doesn't take part.
+    /// Returns the attempts that a worker runs in a region.
+    ///
+    /// The list is empty if it does not take part.
     package func attempts(of region: RegionNumber, on worker: WorkerID) -> [SubtaskAttempt] {
         guard self.isCurrent(worker) else { return [] }
         return self.regions.first { $0.number == region }?.attempts[worker.place] ?? []
     }
 
-    /// Whether a worker was told to run an attempt.
+    /// Whether an attempt has been assigned to a worker.
     package func runs(_ attempt: SubtaskAttempt, on worker: WorkerID) -> Bool {
         self.isCurrent(worker) && self.regions.contains { $0.attempts[worker.place]?.contains(attempt) == true }
     }
 
-    /// The worker at a place, if there is one.
+    /// Returns the worker with the given index, if there is one.
     package func worker(at place: Int) -> WorkerID? {
         let member = self.members[place]
         return member.presence == .absent ? nil : WorkerID(place: place, life: member.life)
     }
 
-    /// Applies one input and returns what is to be done, in order.
+    /// Applies one input and returns the effects to perform, in order.
     package mutating func step(_ input: Input) -> [Effect] {
         var effects: [Effect] = []
         switch input {
@@ -209,7 +227,7 @@ package struct WorkerFleet: Sendable {
         return effects
     }
 
-    /// Whether a worker is the newest at its place, and wasn't lost.
+    /// Whether a worker is the newest incarnation at its index and has not been lost.
     package func isCurrent(_ worker: WorkerID) -> Bool {
         self.members.indices.contains(worker.place) && self.members[worker.place].life == worker.life
             && self.members[worker.place].presence != .absent
@@ -233,7 +251,7 @@ package struct WorkerFleet: Sendable {
         self.advance(&effects)
     }
 
-    /// Takes the steps that regions have been waiting for.
+    /// Advances the regions whose workers have become ready or have opened them.
     private mutating func advance(_ effects: inout [Effect]) {
         for index in self.regions.indices where self.regions[index].isComplete {
             let places = self.regions[index].places
@@ -259,7 +277,8 @@ package struct WorkerFleet: Sendable {
             if self.regions[index].hasExchange { self.regions[index].isComplete = false }
         }
         self.regions.removeAll(where: \.isEmpty)
-        // First, so that whoever is stopped because of the loss has heard of what it was to run.
+        // Advance first, so that a worker that is stopped because of the loss already knows the attempts that it is
+        // told to stop.
         self.advance(&effects)
         effects.append(.lost(lost, with: worker))
     }
@@ -275,7 +294,7 @@ package struct WorkerFleet: Sendable {
                 let meant = self.regions[index].attempts[place]?.filter { attempts.contains($0) } ?? []
                 guard !meant.isEmpty else { continue }
                 effects.append(.cancel(meant, on: WorkerID(place: place, life: self.members[place].life)))
-                // They end without having begun.
+                // These attempts end before they have started.
                 if self.regions[index].phase == .opening { self.regions[index].isComplete = false }
             }
         }

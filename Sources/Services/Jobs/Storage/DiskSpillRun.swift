@@ -26,7 +26,7 @@ final class DiskSpillRun: SpillRun {
     }
 }
 
-/// Reads one run of a ``DiskSpillStore``.
+/// A reader for one run of a ``DiskSpillStore``.
 final class DiskSpillRunReader: SpillRunReader {
     private let source: DiskSpillRun
     private var index = 0

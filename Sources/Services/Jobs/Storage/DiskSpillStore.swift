@@ -3,16 +3,20 @@ internal import ConnectorKit
 package import Engine
 package import Environment
 
-/// Spills to a file on a disk, compressed and checked; see ``SpillBlock`` for its format.
+/// A spill store that writes compressed, checksummed blocks to a file.
 ///
-/// Memory: about 3 MiB for each thread that spills at the same moment, and 4 bytes for each block.
+/// See ``SpillBlock`` for the format.
+///
+/// Memory: about 3 MiB for each thread that is spilling, and 4 bytes for each block.
 package final class DiskSpillStore: SpillStore {
     private let spill: SpillFile
     private let codecs = SpillCodecPool()
 
+    /// Creates a store.
+    ///
     /// - Parameters:
-    ///   - disk: Where the file lies.
-    ///   - directory: Is made when something is spilled; nothing in it is ever visible.
+    ///   - disk: The disk that holds the file.
+    ///   - directory: The directory, which is created on the first spill. No file is ever visible in it.
     package init(disk: any Disk, directory: String) {
         self.spill = SpillFile(disk: disk, directory: directory)
     }
@@ -27,7 +31,7 @@ package final class DiskSpillStore: SpillStore {
     }
 }
 
-/// Writes one run of a ``DiskSpillStore``.
+/// A writer for one run of a ``DiskSpillStore``.
 final class DiskSpillRunWriter: SpillRunWriter {
     private let spill: SpillFile
     private let codecs: SpillCodecPool
@@ -36,7 +40,7 @@ final class DiskSpillRunWriter: SpillRunWriter {
     private var extents: [Int64] = []
     private var blocks: [StoredBlock] = []
 
-    /// The next free byte of the last extent and the first behind it.
+    /// The free byte range of the last extent.
     private var room: Range<Int64> = 0..<0
     private var isFinished = false
 
@@ -102,13 +106,13 @@ final class DiskSpillRunWriter: SpillRunWriter {
     }
 }
 
-/// Where a block lies: behind its predecessor, or at the start of an extent.
+/// The location of a block, which either follows its predecessor or starts an extent.
 struct StoredBlock: Sendable {
     private let packed: UInt64
 
     var extent: Int { Int(self.packed >> 32) }
 
-    /// With its header.
+    /// The length of the block, including its header.
     var length: Int { Int(self.packed & 0xFFFF_FFFF) }
 
     init(extent: Int, length: Int) {

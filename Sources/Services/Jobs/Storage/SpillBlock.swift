@@ -1,16 +1,16 @@
-/// What stands before each block of a spill file.
+/// The header that precedes each block of a spill file.
 ///
-/// | offset | bytes | field                                                        |
-/// | -----: | ----: | ------------------------------------------------------------ |
-/// |      0 |     4 | magic "WSB1"                                                 |
-/// |      4 |     4 | length of the frame, LE                                      |
-/// |      8 |     4 | length of what is in it, LE, 1…1,048,576                     |
-/// |     12 |     4 | number of the run, LE                                        |
-/// |     16 |     4 | number of the block in the run, from 0, LE                   |
+/// | offset | bytes | field                                                         |
+/// | -----: | ----: | ------------------------------------------------------------- |
+/// |      0 |     4 | magic "WSB1"                                                  |
+/// |      4 |     4 | length of the frame, LE                                       |
+/// |      8 |     4 | length of the content, LE, 1…1,048,576                        |
+/// |     12 |     4 | number of the run, LE                                         |
+/// |     16 |     4 | number of the block in the run, from 0, LE                    |
 /// |     20 |     – | a zstd frame, with zstd's own checksum (XXH64) of the content |
 ///
-/// Every field is compared with what must be there, so that the header needs no checksum: a block that was damaged,
-/// lost or written elsewhere doesn't pass.
+/// The header needs no checksum because every field is compared with its expected value, which detects a corrupt, lost
+/// or misplaced block.
 struct SpillBlock: Hashable, Sendable {
     static let headerLength = 20
     private static let magic = UInt32(0x3142_5357)
@@ -27,7 +27,7 @@ struct SpillBlock: Hashable, Sendable {
         self.index = index
     }
 
-    /// Reads a header; nil where there is none.
+    /// Reads a header, or returns nil if the bytes are not a header.
     init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= Self.headerLength, unsafe Self.word(bytes, 0) == Self.magic else { return nil }
         self.frameLength = unsafe Int(Self.word(bytes, 4))

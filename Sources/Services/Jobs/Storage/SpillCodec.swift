@@ -2,10 +2,10 @@ internal import Compression
 internal import Engine
 private import Synchronization
 
-/// Compresses and decompresses spill blocks in a buffer of its own.
+/// A codec that compresses and decompresses spill blocks in its own buffer.
 @safe
 final class SpillCodec {
-    /// A header and the frame of one block, as long as it can get.
+    /// A buffer for a header and the largest possible frame.
     let buffer: UnsafeMutableRawBufferPointer
 
     private var compressor: ZstdBlockCompressor?
@@ -20,18 +20,14 @@ final class SpillCodec {
         unsafe self.buffer.deallocate()
     }
 
-    /// Puts the frame of `content` behind the room for a header.
-    ///
-    /// - Returns: The frame's length.
+    /// Compresses `content` into the buffer after the space for the header, and returns the length of the frame.
     func compress(_ content: UnsafeRawBufferPointer) throws(CompressionError) -> Int {
         if self.compressor == nil { self.compressor = try ZstdBlockCompressor() }
         let room = unsafe UnsafeMutableRawBufferPointer(rebasing: self.buffer[SpillBlock.headerLength...])
         return try unsafe self.compressor?.compress(content, into: room) ?? 0
     }
 
-    /// Decompresses the frame of `frameLength` bytes behind the header.
-    ///
-    /// - Returns: The content's length.
+    /// Decompresses the frame of `frameLength` bytes that follows the header, and returns the length of the content.
     func decompress(
         frameLength: Int,
         into content: UnsafeMutableRawBufferPointer
@@ -43,9 +39,9 @@ final class SpillCodec {
     }
 }
 
-/// Codecs that are shared by all runs, because each takes megabytes and is needed for one block at a time.
+/// A pool of codecs that all runs share, because each codec takes megabytes and is needed for only one block at a time.
 ///
-/// There are never more than threads that spill at the same moment.
+/// The pool never has more codecs than there were threads spilling concurrently.
 final class SpillCodecPool: Sendable {
     private let idle = Mutex<[CodecSlot]>([])
 
@@ -67,7 +63,7 @@ final class SpillCodecPool: Sendable {
     }
 }
 
-/// A codec that nobody uses.
+/// An idle codec.
 // SAFETY: a codec is in a slot only between two uses, and the pool's lock hands it from one user to the next.
 private struct CodecSlot: @unchecked Sendable {
     let codec: SpillCodec

@@ -2,14 +2,16 @@ internal import Engine
 internal import Environment
 private import Synchronization
 
-/// A file that all runs of a job share, cut into extents that belong to one run each.
+/// A file that all runs of a job share, divided into extents that each belong to one run.
 ///
-/// The file has no name: however the process ends, the space is free again. One file and not one for each run, so
-/// that the number of runs isn't limited by that of open files.
+/// The file is unnamed, so its space is freed however the process ends. A single file is used so that the limit on open
+/// files does not limit the number of runs.
 final class SpillFile: Sendable {
-    /// A multiple of every block size of disks, so that a run that goes away frees all its space.
+    /// The size of an extent.
     ///
-    /// A run that needs less leaves a hole, which takes no space either.
+    /// It is a multiple of every disk block size, so releasing a run frees all of its space.
+    ///
+    /// A run that needs less leaves a hole, which takes no space.
     static let extentBytes: Int64 = 4 * 1_024 * 1_024
 
     private struct State {
@@ -28,7 +30,7 @@ final class SpillFile: Sendable {
         self.directory = directory
     }
 
-    /// The file, created when the first run asks for it, and a number for that run.
+    /// Returns the file, creating it on first use, and a new run number.
     func open() throws(EnvironmentError) -> (file: any DiskFile, run: UInt32) {
         try self.state.withLock { state throws(EnvironmentError) in
             state.runCount += 1
@@ -40,7 +42,7 @@ final class SpillFile: Sendable {
         }
     }
 
-    /// The start of an extent that nobody else has.
+    /// Allocates an extent and returns its offset.
     func takeExtent() -> Int64 {
         self.state.withLock { state in
             if let free = state.free.popLast() { return free }
@@ -58,7 +60,7 @@ final class SpillFile: Sendable {
     }
 }
 
-/// The extents of one run; given back when nothing refers to them any longer.
+/// The extents of one run, which are freed when the last reference is released.
 final class SpillExtents: Sendable {
     let spill: SpillFile
     let starts: [Int64]

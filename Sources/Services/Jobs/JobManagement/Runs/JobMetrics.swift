@@ -1,9 +1,9 @@
 internal import ClusterService
 internal import JobsCore
 
-/// Figures of the jobs that a node manages, for Prometheus.
+/// Prometheus metrics for the jobs that a node manages.
 extension NodeMetrics {
-    /// `runs`: Those that the node drives itself.
+    /// Adds the metrics of `jobs`, and of the `runs` that this node manages itself.
     mutating func add(_ jobs: [JobCatalog.Job], _ runs: [(id: UInt64, progress: JobProgressReport?)]) {
         let states = Dictionary(grouping: jobs) { "\($0.state)" }.sorted { $0.key < $1.key }
         self.add(
@@ -53,7 +53,9 @@ extension NodeMetrics {
         self.add(ofStreams + batches)
     }
 
-    /// `now`: Milliseconds since 1970 at which it was so; nil where there is no event time.
+    /// The status of an operator with its labels.
+    ///
+    /// `now` is the time of the status in milliseconds since 1970, or nil if the job has no event time.
     private typealias Operator = (labels: String, status: OperatorStatus, now: Int64?)
 
     private mutating func add(_ operators: [Operator]) {

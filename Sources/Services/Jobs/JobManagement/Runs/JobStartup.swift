@@ -1,14 +1,16 @@
 internal import FoundationEssentials
 internal import JobsCore
 
-/// Why a job that has been given to a node does not process data yet.
+/// The reason why a job that has been assigned to a node is not processing data yet.
 package struct JobStartup: Codable, Hashable, Sendable {
     package let reason: String
 
-    /// Whether its actors and services are registered, and it only waits for a system outside the cluster.
+    /// Whether the job's actors and services are registered, so that it is only waiting for an external system.
     package let isDeployed: Bool
 
-    /// Further characters of a reason are dropped, so that the reasons of all jobs fit into one message.
+    /// The maximum length of a reason.
+    ///
+    /// Longer reasons are truncated so that the reasons of all jobs fit into one message.
     private static let reasonLimit = 240
 
     init(_ reason: String, isDeployed: Bool = false) {
@@ -27,7 +29,9 @@ package struct JobStartup: Codable, Hashable, Sendable {
 
     // MARK: Text
 
-    /// In a progress report the text stands among the statuses of streams, where earlier releases ignore it.
+    /// The prefix of the text form.
+    ///
+    /// A progress report lists this text among the stream statuses, where earlier releases ignore it.
     private static let prefix = "weir-job-startup "
 
     var text: String { Self.prefix + String(decoding: (try? JSONEncoder().encode(self)) ?? Data(), as: UTF8.self) }
@@ -41,7 +45,7 @@ package struct JobStartup: Codable, Hashable, Sendable {
 }
 
 extension StreamStatus {
-    /// A stream that fails before its first record has not started either.
+    /// Whether the stream has not started yet, which includes a stream that failed before its first record.
     fileprivate var isStarting: Bool {
         ["created", "planned"].contains(self.state)
             || ["failing", "failed"].contains(self.state) && self.inputRecords ?? 0 == 0

@@ -3,10 +3,10 @@ internal import JobPlan
 package import JobsCore
 
 extension JobSubmission {
-    /// Properties of connectors that hold a key, though they aren't called so.
+    /// The suffixes of connector properties that hold a secret although their names do not suggest it.
     private static let secretEnds = [".key.pem", ".oauthbearer.config"]
 
-    /// What whoever submitted it set, and the names of those whose values nobody is shown.
+    /// The submitted parameters that may be displayed, and the names of the parameters whose values are secret.
     package var visibleParameters: (values: [String: String], secrets: [String]) {
         let secrets = self.parameters.map(\.name).filter { name in
             Secret.isSecret(name) || Self.secretEnds.contains { name.hasSuffix($0) }

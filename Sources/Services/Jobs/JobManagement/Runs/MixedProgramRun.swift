@@ -84,7 +84,7 @@ final class MixedProgramRun: ManagedRun {
         thread.post { self.runStreams(epoch) }
         self.topLevel.run(epoch: epoch) { state, report, failure in
             self.state.withLock { $0.hasTopLevelEnded = true }
-            // A last checkpoint would confirm the handover to a program that has failed.
+            // A final checkpoint would confirm the handover to a program that has failed.
             if state == .failed, self.streams.isOnTrial { self.streams.abandon() } else { self.streams.cancel() }
             thread.drain()
             return self.ending(state, report, failure)
@@ -100,7 +100,7 @@ final class MixedProgramRun: ManagedRun {
         self.delegated.endAll(with: ending.flatMap { ProgramResult(json: $0.detail) })
     }
 
-    /// Combines the end of the top level with that of the streams.
+    /// Combines the outcome of the top level with the outcome of the streams.
     private func ending(_ state: JobCatalog.Job.State, _ report: ProgramReport, _ failure: String?) -> RunEnding {
         let (streams, isCancelled) = self.state.withLock { ($0.streamEnding, $0.isCancelled) }
         let result = streams.flatMap { ProgramResult(json: $0.detail) }

@@ -5,25 +5,30 @@ internal import FoundationEssentials
 internal import Platform
 internal import Synchronization
 
-/// What batch jobs of a cluster write to standard output: files of the node that manages them, where `weir results` finds them.
+/// A connector resolver that redirects the standard output of batch jobs to files on the managing node, where `weir
+/// results` finds them.
 ///
-/// A node's own standard output is its log, which nobody reads results from.
+/// The node's own standard output is its log, which is not a suitable place for results.
 final class PrintedOutput: ConnectorResolver {
     private let connectors: any ConnectorResolver
 
-    /// Of the job.
+    /// The job's output directory.
     private let directory: String
 
+    /// The number of sinks created so far.
+    ///
     /// One program may have several jobs.
     private let sinkCount = Mutex(0)
 
-    /// `stateDirectory` is that of the node.
+    /// Creates a resolver that stores the output of `job` under the node's `stateDirectory`.
     init(_ connectors: any ConnectorResolver, of job: UInt64, in stateDirectory: String) {
         self.connectors = connectors
         self.directory = "\(Self.directory(in: stateDirectory))/\(JobName.text(of: job))"
     }
 
-    /// Whoever asks for results names an absolute path.
+    /// Returns the directory of all printed output.
+    ///
+    /// The path is absolute because clients request results by absolute path.
     private static func directory(in stateDirectory: String) -> String {
         let path = "\(stateDirectory)/printed"
         return path.hasPrefix("/") ? path : "\(FileManager.default.currentDirectoryPath)/\(path)"
@@ -39,7 +44,7 @@ final class PrintedOutput: ConnectorResolver {
 
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> any Sink {
         guard call.name == "stdout" else { return try self.connectors.makeSink(call) }
-        // What is wrong with the call is said of what was written.
+        // Validate the call as the user wrote it, so that errors refer to `stdout`.
         _ = try self.connectors.makeSink(call)
         let number = self.sinkCount.withLock { count in
             count += 1
@@ -54,11 +59,13 @@ final class PrintedOutput: ConnectorResolver {
 
     // MARK: Removing
 
-    /// What a node keeps of jobs that have ended: the oldest go first.
+    /// The maximum size of the output that a node retains for finished jobs.
+    ///
+    /// The oldest output is removed first.
     static let bytesLimit: Int64 = 4 << 30
     static let jobsLimit = 1_000
 
-    /// Removes what is too much, but nothing of jobs that still write.
+    /// Removes the oldest output that exceeds the limits, except that of jobs that are still writing.
     static func removeOldest(in stateDirectory: String, bytesLimit: Int64 = bytesLimit, jobsLimit: Int = jobsLimit) {
         var (byteCount, jobCount) = (Int64(0), 0)
         for folder in self.folders(in: stateDirectory) where self.isComplete(folder) {
@@ -68,14 +75,16 @@ final class PrintedOutput: ConnectorResolver {
         }
     }
 
-    /// Removes what jobs left that were killed with the node; called before any runs.
+    /// Removes the incomplete output of jobs that were killed with the node.
+    ///
+    /// Call this before any job runs.
     static func removeUnfinished(in stateDirectory: String) {
         for folder in self.folders(in: stateDirectory) where !self.isComplete(folder) {
             LocalDisk().removeTree(folder)
         }
     }
 
-    /// A folder for each job, that of the newest first.
+    /// Returns the folder of each job, newest first.
     private static func folders(in stateDirectory: String) -> [String] {
         let directory = self.directory(in: stateDirectory)
         let jobs = ((try? LocalDisk().list(directory)) ?? []).compactMap { JobName.number(of: $0) }
@@ -91,7 +100,7 @@ final class PrintedOutput: ConnectorResolver {
         return !outputs.isEmpty && outputs.allSatisfy { (try? LocalDisk().openFile("\($0)/_SUCCESS")) != nil }
     }
 
-    /// Bytes of its files.
+    /// Returns the total size in bytes of the files in `folder`.
     private static func size(of folder: String) -> Int64 {
         self.outputs(in: folder).reduce(0) { sum, directory in
             let names = (try? LocalDisk().list(directory)) ?? []
@@ -100,7 +109,9 @@ final class PrintedOutput: ConnectorResolver {
     }
 }
 
-/// A sink of the process that manages a job alone: workers have standard output instead, and send their parts here.
+/// A sink that exists only in the process that manages a job.
+///
+/// Workers use the standard output sink instead and send their parts to this process.
 private struct ManagedSink: Sink {
     let sink: any Sink
 

@@ -1,26 +1,30 @@
 package import JobExecution
 
-/// What a node finds out about a program before it takes it.
+/// The result of a node's analysis of a program before the node accepts it.
 package struct ProgramReview: Sendable {
-    /// What is wrong with it, as people read it; nil where it can run.
+    /// A human-readable description of the program's errors, or nil if it can run.
     package var problem: String?
 
-    /// Whether it has streams, whose state the cluster keeps.
+    /// Whether the program has streams, whose state the cluster stores.
     package var definesStream = false
 
-    /// Whether it has actors or exact data.
+    /// Whether the program uses actors or the transactional store.
     package var keepsData = false
 
-    /// Whether it has actors, which only one job of its name may run.
+    /// Whether the program has actors.
+    ///
+    /// Only one job with a given name may run them.
     package var definesActors = false
 
-    /// Whether it has a service, a consumer or a health check, whose replacement is rolled back if it fails.
+    /// Whether the program has a service, a consumer or a health check.
+    ///
+    /// A failed replacement of such a program is rolled back.
     package var definesTasks = false
 
-    /// Whether it uses services that worker processes lack.
+    /// Whether the program uses services that are not available in worker processes.
     package var usesNodeServices = false
 
-    /// What its jobs read, as far as that is known before it runs.
+    /// The files that the program's jobs read, as far as they are known before it runs.
     package var inputs: [FilePatterns] = []
 
     package init() {}

@@ -11,27 +11,29 @@ internal import SecureChannels
 internal import Synchronization
 internal import Telemetry
 
-/// What this node does for one job that it manages.
+/// One run of a job that this node manages.
 protocol ManagedRun: Sendable {
-    /// Returns when the run is over; called once, on a thread of its own.
+    /// Executes the run and returns when it has ended.
+    ///
+    /// This is called once, on a dedicated thread.
     func run()
 
-    /// Somebody doesn't want the job any more.
+    /// Cancels the job at a user's request.
     func cancel()
 
-    /// Another run of the job counts, or soon will.
+    /// Stops this run because another run of the job has superseded it or is about to.
     func abandon()
 
-    /// Nil before it has been begun in the log.
+    /// The epoch of the run, or nil until its start has been recorded in the log.
     var epoch: UInt64? { get }
 
-    /// The worker processes of each of its jobs; nil until that is decided.
+    /// The number of worker processes for each job of the program, or nil until it has been decided.
     var workerCount: Int? { get }
 
-    /// On which nodes the files are that it reads, as far as not all have them.
+    /// The groups of nodes that hold the input files, for files that are not available on every node.
     var sites: [[ReplicaID]] { get }
 
-    /// How it is doing; nil where there is no more to say than the catalog does.
+    /// The progress of the run, or nil if there is nothing to add to the catalog's information.
     var progress: JobProgressReport? { get }
 }
 
@@ -43,7 +45,7 @@ extension ManagedRun {
 final class ProgramRun: ManagedRun {
     private enum End {
         case asked
-        /// Another node goes on with the job.
+        /// Another node takes over the job.
         case abandoned
     }
 
@@ -55,19 +57,19 @@ final class ProgramRun: ManagedRun {
         var epoch: UInt64?
         var workerCount: Int?
 
-        /// Why it is about to try again.
+        /// The failure that the run is about to retry.
         var problem: String?
 
         /// Whether the top level registers actors or services.
         var registersActors = false
 
-        /// When it was first seen that they were registered.
+        /// The time at which the actors and services were first seen to be registered.
         var registeredAt: Duration?
     }
 
     private let job: JobCatalog.Job
 
-    /// Where the workers of its last run were, by their places.
+    /// The nodes on which the workers of the previous run ran, by worker index.
     private let before: [ReplicaID]
     private let inputSites: InputSites
     private let catalog: CatalogClient
@@ -75,10 +77,12 @@ final class ProgramRun: ManagedRun {
     private let workers: ClusterWorkers
     private let traces: NodeTraces
 
-    /// Runs the program's streams; nil if it has none.
+    /// The delegate that runs the program's streams, or nil if the program has none.
     private let streams: DelegatedStreams?
 
-    /// Whether it must confirm a handover; the streams of a program do that themselves.
+    /// Whether this run must confirm a handover.
+    ///
+    /// If the program has streams, they confirm it instead.
     private let isOnTrial: Bool
     private let state = Mutex(State())
     private let wakeup = Wakeup()
@@ -126,7 +130,7 @@ final class ProgramRun: ManagedRun {
         return JobProgressReport(situation: situation, streams: [], batches: report.batches, startup: startup)
     }
 
-    /// Nil once the program has started, and after the run has ended.
+    /// The reason why the program has not started yet, or nil once it has started or the run has ended.
     var startup: JobStartup? {
         if let want = self.inputSites.want { return JobStartup(want) }
         let (report, isOver, registersActors) = self.state.withLock { ($0.report, $0.isOver, $0.registersActors) }
@@ -147,7 +151,7 @@ final class ProgramRun: ManagedRun {
         return report.isEvaluated || registeredAt.map { now - $0 > Self.trialTimeout } == true
     }
 
-    /// What the top level does apart from its jobs, as phrases.
+    /// Phrases that describe what the top level is doing apart from running jobs.
     var activities: [String] {
         let (report, problem) = self.state.withLock { ($0.report, $0.problem) }
         return [report?.actorActivity, problem.map { "its top level is retried: \($0)" }].compactMap(\.self)
@@ -164,7 +168,7 @@ final class ProgramRun: ManagedRun {
 
     // MARK: Running
 
-    /// Turns the end of the top level into the end of the job.
+    /// A function that derives the outcome of the job from the outcome of the top level.
     typealias Conclusion = (JobCatalog.Job.State, ProgramReport, _ failure: String?) -> RunEnding
 
     func run() {
@@ -173,11 +177,11 @@ final class ProgramRun: ManagedRun {
         self.run(epoch: epoch) { RunEnding($0, $1, failure: $2) }
     }
 
-    /// Evaluates the program in a run that has begun, and ends the job unless the run is abandoned.
+    /// Evaluates the program in a run that has already started, and ends the job unless the run is abandoned.
     func run(epoch: UInt64, _ conclude: Conclusion) {
         defer {
             self.state.withLock { state in
-                // What they were given leads back here: they would keep each other.
+                // Break the reference cycle: the program and the report hold closures that refer to this run.
                 state.program = nil
                 state.report = nil
                 state.isOver = true
@@ -193,11 +197,13 @@ final class ProgramRun: ManagedRun {
         span.end(failure: self.run(epoch, under: span, conclude))
     }
 
-    /// A top level that continues to run after it has started its services is on trial for this long.
+    /// The length of the trial period for a top level that keeps running after it has started its services.
     private static let trialTimeout = Duration.seconds(5)
     private static let trialPollMilliseconds: Int64 = 20
 
-    /// Ends the predecessor when this program has started; if it fails before, the catalog resumes the predecessor.
+    /// Confirms the handover, which ends the predecessor, once this program has started.
+    ///
+    /// If the program fails first, the catalog resumes the predecessor.
     private func confirmWhenStarted(_ epoch: UInt64) {
         let pause = Wakeup()
         while self.state.withLock({ $0.end == nil && !$0.isOver }) {
@@ -209,7 +215,7 @@ final class ProgramRun: ManagedRun {
         }
     }
 
-    /// - Returns: Why it failed; nil where it didn't.
+    /// Runs the program and returns the reason for its failure, or nil if it did not fail.
     private func run(_ epoch: UInt64, under span: OpenSpan, _ conclude: Conclusion) -> String? {
         var report = self.makeReport()
         func end(_ state: JobCatalog.Job.State, _ failure: String?) -> String? {
@@ -233,7 +239,8 @@ final class ProgramRun: ManagedRun {
         }
         var patience = TakeoverPatience(isTakenOver: self.job.runCount > 0)
         while true {
-            // As the log has it now: another run may have been allowed to write until this one began.
+            // Read the outputs from the log again: an earlier run may have been allowed to write until this one
+            // started.
             attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? [])
             let startedAt = self.clock.now
             let outcome = self.run(program, attempt, report)
@@ -243,30 +250,31 @@ final class ProgramRun: ManagedRun {
                 defer { self.runner.cleanUp(after: program, job: self.job.id) }
                 return end(JobCatalog.Job.State(state), failure)
             }
-            // Of several lines the first says it.
+            // The first line of a failure summarises it.
             self.state.withLock { $0.problem = failure?.split(separator: "\n").first.map { String($0) } }
             self.catalog.note(.failure, because: failure ?? "its program failed", on: self.workers.id, epoch)
             report = self.makeReport()
         }
     }
 
-    /// What it prints is also in the job's logs, as long as it runs.
+    /// Creates a report that also copies the program's printed output to the job's logs while it runs.
     private func makeReport() -> ProgramReport {
         ProgramReport { [logs = self.workers.logs, job = self.job.id] line in
             logs.note(Array(line.utf8) + [UInt8(ascii: "\n")], of: job)
         }
     }
 
-    /// - Returns: False where nobody wants the run any more.
+    /// Waits before a retry, and returns false if the run has been cancelled or abandoned.
     private func pause() -> Bool {
         self.wakeup.wait(milliseconds: TakeoverPatience.pauseMilliseconds)
         return self.state.withLock { $0.end == nil }
     }
 
-    /// From one look for nodes to the next.
+    /// The interval between polls for available nodes.
     private static let lookMilliseconds: Int64 = 500
 
-    /// A run that takes the place of another reads what that one did: it waits until somebody is up who has it.
+    /// Waits until the nodes that hold the input of the previous run are up, because a run that takes over must read
+    /// the same files.
     private func waitForInput() {
         let needs = NodeNeeds(labels: self.job.program.labels)
         while self.state.withLock({ $0.end == nil }),
@@ -307,7 +315,7 @@ final class ProgramRun: ManagedRun {
             of: files.inputs,
             among: self.workers.nodes.meeting(needs).map(\.id)
         )
-        // All numbers are those of the machines that have something to do.
+        // Count only the machines that have input to read.
         let nodes = self.workers.nodes.filter { locality.seeingAny.contains($0.id) }
         let wanted = self.job.program.settings.workerCount ?? max(1, nodes.count)
         needs.seeing = Set(locality.seeingAny)
@@ -319,7 +327,7 @@ final class ProgramRun: ManagedRun {
             host: self.workers.host,
             machineCount: min(nodes.machineCount, workerCount),
             security: try self.workers.security,
-            // What an older run commits would come on top of the newer one's.
+            // An older run must not commit, because its output would overwrite that of the newer run.
             mayCommit: { self.command(.commit(self.job.id, epoch: epoch, outputs: $0)) != nil },
             keepsOutput: { self.state.withLock { $0.end == .abandoned } }
         )
@@ -368,7 +376,7 @@ final class ProgramRun: ManagedRun {
 }
 
 extension SpanRecorder {
-    /// Begins the span of one run of a job, below that of whoever submitted it.
+    /// Starts the span of one run of a job, as a child of the submitter's span.
     func begin(run job: JobCatalog.Job, epoch: UInt64) -> OpenSpan {
         self.begin(
             "run \(JobName.text(of: job.id))",

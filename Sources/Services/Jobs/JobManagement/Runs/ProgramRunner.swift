@@ -38,7 +38,7 @@ package protocol ProgramRunner: Sendable {
 package struct ProgramAttempt: Sendable {
     package let job: UInt64
 
-    /// The epoch is greater than that of every earlier run of the job.
+    /// The epoch of this run, which is greater than that of every earlier run of the job.
     package let epoch: UInt64
     package let submission: JobSubmission
     package let workerCount: Int

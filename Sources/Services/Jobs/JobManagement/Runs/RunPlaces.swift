@@ -3,7 +3,8 @@ internal import CoreTypes
 internal import JobsCore
 internal import Synchronization
 
-/// Has the log say where the workers of runs are, and their input: whoever takes a job on finds there what they have stored.
+/// A recorder that stores the locations of each run's workers and input in the log, so that a node that takes over the
+/// job can find the data that the workers stored.
 final class RunPlaces: Sendable {
     private struct Place: Hashable {
         let nodes: [ReplicaID]
@@ -13,7 +14,7 @@ final class RunPlaces: Sendable {
     private let node: ClusterNode
     private let workers: ClusterWorkers
 
-    /// As the log has them, by the epochs of the runs.
+    /// The placements that are recorded in the log, by run epoch.
     private let logged = Mutex<[UInt64: Place]>([:])
 
     init(node: ClusterNode, workers: ClusterWorkers) {
@@ -21,7 +22,9 @@ final class RunPlaces: Sendable {
         self.workers = workers
     }
 
-    /// Looks at the runs of this node, by their jobs, and proposes what the log doesn't have.
+    /// Proposes the placements of this node's runs that the log does not have yet.
+    ///
+    /// `runs` is keyed by job.
     func note(_ runs: [UInt64: any ManagedRun]) {
         let epochs = runs.compactMapValues(\.epoch)
         let logged = self.logged.withLock { logged in
@@ -30,7 +33,7 @@ final class RunPlaces: Sendable {
         }
         for (job, epoch) in epochs {
             let nodes = self.workers.nodes(of: job)
-            // A batch job's that was lost at the last place, and has no successor yet, isn't forgotten.
+            // Keep the entry of a batch job's last worker if that worker was lost and has not been replaced yet.
             let before = runs[job] is ProgramRun ? logged[epoch]?.nodes ?? [] : []
             let place = Place(nodes: nodes, sites: runs[job]?.sites ?? [])
             guard !nodes.isEmpty, place != logged[epoch], before.count...JobCommand.workersLimit ~= nodes.count else {
@@ -44,7 +47,7 @@ final class RunPlaces: Sendable {
         let command = JobCommand.place(job, epoch: epoch, place.nodes, sites: place.sites)
         self.node.post { node in
             node.call(.command(command.encoded), group: JobCatalog.group) { result in
-                // What is lost is said again the next time.
+                // A failed proposal is repeated on the next call.
                 guard case .success = result else { return }
                 self.logged.withLock { $0[epoch] = place }
             }

@@ -2,24 +2,29 @@ internal import JobsCore
 internal import CoreTypes
 internal import Synchronization
 
-/// Where the workers of streams are: in the log, and of the streams that are managed here also as soon as it is decided.
+/// The placement of stream workers on nodes.
+///
+/// It combines the placements in the log with those of locally managed streams, which are known as soon as they are
+/// decided.
 ///
 /// Isolation: any thread.
 final class StreamPlacements: Sendable {
     private struct State {
         var slots: [ReplicaID: Int] = [:]
 
-        /// As the log has them, by job.
+        /// The nodes of each job's workers, as recorded in the log.
         var workers: [UInt64: [ReplicaID]] = [:]
 
-        /// Of the streams that are managed here; nil: nowhere for now.
+        /// The node of each locally managed stream.
+        ///
+        /// A nil value means that the stream currently has no node.
         var own: [UInt64: ReplicaID?] = [:]
         var free = FreeSlots()
 
         mutating func count() {
             var free = self.slots
             for (job, nodes) in self.workers {
-                // The log has the node of the program first, and those of further workers behind it.
+                // The log lists the program's node first, followed by the nodes of additional workers.
                 let others = self.own[job] == nil ? nodes[...] : nodes.dropFirst()
                 for node in others { free[node, default: 0] -= 1 }
             }
@@ -39,9 +44,9 @@ final class StreamPlacements: Sendable {
         }
     }
 
-    /// Has a job choose its place while no other one does: the next sees what it has chosen.
+    /// Lets a job choose its node under a lock, so that the next job sees the choice.
     ///
-    /// `body` gives that place, nil for none, and whatever else comes of it.
+    /// `body` returns a result for the caller and the chosen node, or nil for none.
     func choose<Result: Sendable>(_ job: UInt64, _ body: (FreeSlots) -> (Result, ReplicaID?)) -> Result {
         self.state.withLock { state in
             let (result, place) = body(state.free)

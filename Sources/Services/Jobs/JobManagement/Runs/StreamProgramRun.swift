@@ -8,9 +8,10 @@ internal import Synchronization
 internal import Telemetry
 internal import WorkerService
 
-/// Keeps a program with streams running somewhere in the cluster: performs what ``StreamSupervisor`` decides.
+/// A run that keeps a program with streams running in the cluster by performing the effects that ``StreamSupervisor``
+/// emits.
 ///
-/// Isolation: a thread of its own steps the core and performs its effects; everybody else leaves inputs for it.
+/// Isolation: a dedicated thread steps the core and performs its effects. Other threads enqueue inputs for it.
 final class StreamProgramRun: ManagedRun {
     private struct State {
         var inputs: [StreamSupervisor.Input] = []
@@ -26,22 +27,26 @@ final class StreamProgramRun: ManagedRun {
         /// Checkpoints to be proposed again.
         var refused: [StreamCheckpoint] = []
 
-        /// Whether the job is a replacement that has not been confirmed, and the newest report that its trial has not seen.
+        /// Whether the job is a replacement that has not been confirmed.
+        ///
+        /// `unreadReport` is the newest report that the trial has not seen.
         var isOnTrial: Bool
         var unreadReport: [String]?
 
-        /// The node that runs the program, and workers that its streams have beside it, by the numbers that it gave them.
+        /// The node that runs the program.
+        ///
+        /// `requested` holds the additional workers of its streams, keyed by the numbers that the program assigned.
         var home: ReplicaID?
 
-        /// Where they may run.
+        /// The requirements for the nodes on which the workers may run.
         var needs: NodeNeeds
         var requested: [UInt64: any LaunchedWorker] = [:]
 
-        /// Of the process that runs the program.
+        /// The open spans of the process that runs the program.
         var spans = OpenSpans()
     }
 
-    /// As the log had it when this run was made.
+    /// The job as recorded in the log when this run was created.
     private let job: JobCatalog.Job
     private let node: ClusterNode
     private let catalog: CatalogClient
@@ -50,7 +55,7 @@ final class StreamProgramRun: ManagedRun {
     private let traces: NodeTraces
     private let copies: CheckpointCopies
 
-    /// The streams that a top level on this node submits; nil if the worker evaluates the top level.
+    /// The streams that a top level on this node submits, or nil if the worker evaluates the top level.
     private let delegated: DelegatedStreams?
     private let clock = SystemMonotonicClock()
     private let state: Mutex<State>
@@ -114,20 +119,22 @@ final class StreamProgramRun: ManagedRun {
 
     // MARK: The run's thread
 
-    /// What only the run's thread has.
+    /// The state that only the run's thread accesses.
     private struct Life {
         let epoch: UInt64
         var supervisor: StreamSupervisor
         var nodes: [ReplicaID] = []
 
-        /// Those of them that have its labels, and where the program may run.
+        /// The nodes that have the program's labels.
+        ///
+        /// `places` lists the nodes on which the program may run.
         var labelled: [ReplicaID] = []
         var places: [ReplicaID] = []
 
-        /// When nodes are asked again that haven't said what they see.
+        /// The time at which to query the nodes again that have not reported which files they see.
         var looksAgainAt: Duration?
 
-        /// What its streams read, as far as nodes may see other files.
+        /// The inputs of the streams that may differ between nodes.
         let inputs: [FilePatterns]
         var worker: (any LaunchedWorker)?
         var listener: ProgramListener?
@@ -137,12 +144,14 @@ final class StreamProgramRun: ManagedRun {
         var spans: StreamRunSpans
         var trial: ReplacementTrial?
 
-        /// The number of the newest worker, and the requests that it has received; nil until it has connected.
+        /// The number of the newest worker.
+        ///
+        /// `sent` lists the requests that it has received, and is nil until it has connected.
         var workerNumber = 0
         var sent: [StreamRequest]?
     }
 
-    /// For those who want streams to move sooner or later than is usual.
+    /// The environment variable that overrides how long a stream stays on a node before it may be moved.
     private static let stayVariable = "WEIR_STREAM_STAY_SECONDS"
 
     private static func supervision(_ policy: RestartPolicy) -> StreamSupervisor.Configuration {
@@ -159,10 +168,12 @@ final class StreamProgramRun: ManagedRun {
         self.run(epoch: epoch) { self.catalog.end($0, epoch: epoch, whileWanted: isWanted) }
     }
 
-    /// Supervises the streams in a run that has begun; `end` is not called if the run is abandoned.
+    /// Supervises the streams in a run that has already started.
+    ///
+    /// `end` is not called if the run is abandoned.
     func run(epoch: UInt64, _ end: (RunEnding) -> Void) {
         self.state.withLock { $0.epoch = epoch }
-        // Only now does nobody else add checkpoints.
+        // Read the job only now, when no earlier run can add checkpoints any more.
         guard let job = self.catalog.read() else { return }
         var life = Life(
             epoch: epoch,
@@ -207,7 +218,7 @@ final class StreamProgramRun: ManagedRun {
         life.spans.end()
     }
 
-    /// Says which nodes are up, and which of them are no places for the program.
+    /// Reports to the supervisor which nodes are up and which of them cannot run the program.
     private func look(at nodes: [WorkerNode], _ life: inout Life) {
         let ids = nodes.map(\.id)
         let labelled = nodes.with(self.program.labels).map(\.id)
@@ -218,7 +229,7 @@ final class StreamProgramRun: ManagedRun {
                 .locality(of: life.inputs, among: labelled)
             life.looksAgainAt = locality.silent.isEmpty ? nil : now + Self.lookInterval
             self.state.withLock { state in
-                // Whoever says nothing now sees what it saw.
+                // Assume that a node that did not reply still sees the same files.
                 let before = state.needs.seeing?.intersection(locality.silent) ?? []
                 state.needs.seeing = life.inputs.isEmpty ? nil : before.union(locality.seeingAll)
             }
@@ -262,7 +273,7 @@ final class StreamProgramRun: ManagedRun {
         }
     }
 
-    /// Says why the program begins again, in the log of this node and in that of the jobs.
+    /// Records the reason for a restart in this node's log and in the job catalog.
     private func tell(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
@@ -283,7 +294,7 @@ final class StreamProgramRun: ManagedRun {
             node.call(.command(command.encoded), group: JobCatalog.group) { result in
                 switch result {
                 case .failure(.overloaded), .failure(.unavailable), .failure(.unknownOutcome):
-                    // It may be there all the same: then proposing it again changes nothing.
+                    // The checkpoint may have been committed anyway, in which case proposing it again has no effect.
                     self.state.withLock { $0.refused.append(checkpoint) }
                 default:
                     var isCommitted = false
@@ -306,7 +317,7 @@ final class StreamProgramRun: ManagedRun {
             let answer = self.catalog.command(.confirm(self.id, epoch: life.epoch)) { false }
             if answer != nil { self.endTrial(&life) }
         case .failed(let reason):
-            // Its other streams must not take a last checkpoint, which would confirm the handover.
+            // The other streams must not take a final checkpoint, which would confirm the handover.
             life.worker?.end()
             let detail = RunEnding(.failed, failure: reason).detail
             self.step(.programEnded(life: life.workerNumber, .failed, detail: detail), &life)
@@ -331,7 +342,7 @@ final class StreamProgramRun: ManagedRun {
     private func launch(_ number: Int, on node: ReplicaID, _ life: inout Life) {
         self.dismissAll()
         life.listener?.close()
-        // What is known is the last worker's.
+        // Discard the reports of the previous worker.
         self.state.withLock { state in
             (state.streams, state.unreadReport, state.hasReportedStreams) = ([], nil, false)
             state.home = node
@@ -386,6 +397,8 @@ final class StreamProgramRun: ManagedRun {
         return description
     }
 
+    /// Handles an event from the program's process.
+    ///
     /// Isolation: the transport's thread.
     private func take(_ news: ProgramNews, life: Int, answer: @escaping @Sendable (ProgramOrder) -> Void) {
         self.leave(.heard(life: life))
@@ -411,7 +424,7 @@ final class StreamProgramRun: ManagedRun {
         }
     }
 
-    /// Ends those of a process that is gone.
+    /// Ends the open spans of a process that has exited.
     private func endSpans(because reason: String) {
         for span in self.state.withLock({ $0.spans.end(failure: reason) }) { self.traces.store.add(span) }
     }
@@ -438,7 +451,7 @@ final class StreamProgramRun: ManagedRun {
         self.state.withLock { $0.requested[number] = requested }
     }
 
-    /// Whoever hired them is gone.
+    /// Ends all additional workers, because the process that requested them has exited.
     private func dismissAll() {
         let requested = self.state.withLock { state in
             defer { state.requested = [:] }

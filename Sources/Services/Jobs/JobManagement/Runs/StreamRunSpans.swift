@@ -2,21 +2,20 @@ internal import CoreTypes
 internal import JobsCore
 internal import Telemetry
 
-/// The spans of whoever manages a program with streams: the processes that it runs in, and the checkpoints that nodes agree on.
+/// The trace spans of the manager of a program with streams: one for each process that runs the program, and one for
+/// each checkpoint that the nodes agree on.
 struct StreamRunSpans {
     private let run: OpenSpan
     private var worker: OpenSpan?
     private var life = 0
     private var checkpoints: [String: OpenSpan] = [:]
 
-    /// How the run ended; nil where another node goes on with it.
+    /// The final state of the run, or nil if another node takes it over.
     var endsAs: JobCatalog.Job.State?
 
     init(_ run: OpenSpan) { self.run = run }
 
-    /// Begins that of a process.
-    ///
-    /// - Returns: Where the process's own spans belong.
+    /// Starts the span of a worker process, and returns the parent context for the process's own spans.
     mutating func launch(_ life: Int, on node: ReplicaID) -> TraceContext {
         self.endWorker(failure: "another took its place")
         self.life = life
@@ -25,7 +24,9 @@ struct StreamRunSpans {
         return worker.traceContext
     }
 
-    /// Whether it is the worker that was launched last: what earlier ones report late is nobody's end.
+    /// Whether this is the most recently launched worker.
+    ///
+    /// Late reports from earlier workers must not end any span.
     func isNewest(_ life: Int) -> Bool { life == self.life }
 
     mutating func note(_ input: StreamSupervisor.Input) {
@@ -41,7 +42,7 @@ struct StreamRunSpans {
         }
     }
 
-    /// It exists, on the nodes that hold it.
+    /// Ends the span of a checkpoint that is now stored on its holders.
     mutating func end(_ checkpoint: StreamCheckpoint) {
         guard let span = self.checkpoints.removeValue(forKey: Self.name(checkpoint)) else { return }
         span["weir.nodes"] = .text(checkpoint.holders.map { "\($0)" }.joined(separator: ", "))

@@ -1,15 +1,18 @@
 internal import JobsCore
 
-/// Tells orders that were overtaken: a manager that was paused, and a message that came late, would remove what a newer one had
-/// copied.
+/// A filter that detects superseded copy commands.
+///
+/// Without it, a command from a paused manager or a delayed message could remove what a newer command has copied.
 struct NewestOrders {
     var epoch: UInt64
     var streams: [String: UInt64] = [:]
 
-    /// The last order for a worker, which is about all streams.
+    /// The number of the last command for a worker.
+    ///
+    /// Such a command applies to all streams.
     var worker: UInt64 = 0
 
-    /// - Returns: False where a newer one was there.
+    /// Records the command, or returns false if a newer one has already been received.
     mutating func admit(_ order: StreamSupervisor.CopyOrder, epoch: UInt64) -> Bool {
         guard epoch >= self.epoch else { return false }
         if epoch > self.epoch { self = NewestOrders(epoch: epoch) }

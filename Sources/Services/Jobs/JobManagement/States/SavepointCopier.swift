@@ -5,19 +5,19 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// Copies what a job's streams remember out of the cluster, into a directory of this node that is nobody's.
+/// A copier that exports the state of a job's streams to a directory on this node that the cluster does not manage.
 ///
-/// Isolation: any thread; copies are made one after another by a thread of its own.
+/// Isolation: any thread. A dedicated thread makes the copies one at a time.
 final class SavepointCopier: Sendable {
     private let node: ClusterNode
     private let thread: WorkThread
     private let isClosed = Mutex(false)
     private let replies = Mutex(RememberedReplies<UInt64>(limit: 64))
 
-    /// Copies that may wait for their turn.
+    /// The maximum number of queued copies.
     private static let waitingLimit = 16
 
-    /// Checkpoints that may take each other's place while they are copied.
+    /// The maximum number of attempts if newer checkpoints keep replacing the one that is being copied.
     private static let attemptLimit = 20
 
     init(node: ClusterNode) throws(EnvironmentError) {
@@ -25,7 +25,7 @@ final class SavepointCopier: Sendable {
         self.thread = try WorkThread(name: "weir-saves")
     }
 
-    /// Gives up what is under way.
+    /// Aborts the copies that are in progress.
     func close() {
         self.isClosed.withLock { $0 = true }
         self.thread.close()
@@ -33,9 +33,8 @@ final class SavepointCopier: Sendable {
 
     /// Copies the newest checkpoint of each stream of a job to `directory/STREAM/checkpoint-N`.
     ///
-    /// `request` names the order for whoever asks again.
-    ///
-    /// - Returns: The paths of the copies when they are there, ``NodeReply/working`` before.
+    /// `request` identifies the operation, so that the caller can poll it. The reply is ``NodeReply/working`` until the
+    /// copies are complete, and then lists their paths.
     func save(_ request: UInt64, job: UInt64, to directory: String) -> NodeReply {
         let known = self.replies.withLock { replies -> NodeReply? in
             if let known = replies[request] { return known }
@@ -58,7 +57,9 @@ final class SavepointCopier: Sendable {
         return .working
     }
 
-    /// All streams or none; `draft` is no other's name in the same directory, where other nodes may be at work.
+    /// Copies all streams or none.
+    ///
+    /// `draft` must be a unique name, because other nodes may write to the same directory.
     private func copyStreams(
         of job: UInt64,
         to directory: String,
@@ -90,7 +91,7 @@ final class SavepointCopier: Sendable {
         _ = try store.export(number, to: DiskCheckpointStore(disk: disk, directory: "\(draft)/whole"))
         let path = "\(target)/checkpoint-\(number)"
         do throws(EnvironmentError) {
-            // Fails where there is one.
+            // The rename fails if the target exists.
             try disk.rename("\(draft)/whole/checkpoint-\(number)", to: path)
             try disk.synchronizeDirectory(target)
         } catch {
@@ -107,12 +108,10 @@ final class SavepointCopier: Sendable {
         return known.checkpoints
     }
 
-    /// Takes over a stream's newest checkpoint, whole.
+    /// Copies the newest checkpoint of a stream completely and returns its number.
     ///
-    /// One that is retired meanwhile has a newer one, which shares most of its blobs: those are here then, and aren't read
-    /// again, so that an end is reached however fast checkpoints follow each other.
-    ///
-    /// - Returns: Its number.
+    /// If the checkpoint is retired during the copy, its successor is copied instead. The two share most blobs, which
+    /// are not read again, so the copy finishes however frequent the checkpoints are.
     private func adopt(
         _ checkpoint: StreamCheckpoint,
         of job: UInt64,

@@ -6,9 +6,11 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// The state of streams on this node's disk: shows it to other nodes, and takes copies of what others have.
+/// The stream state on this node's disk.
 ///
-/// Isolation: any thread; answers come from threads of its own.
+/// The keeper serves it to other nodes and copies state from them.
+///
+/// Isolation: any thread. Replies are sent from the keeper's own threads.
 final class StateKeeper: Sendable {
     private struct CopyKey: Hashable {
         let job: UInt64
@@ -17,10 +19,10 @@ final class StateKeeper: Sendable {
     }
 
     private struct State {
-        /// Managers ask several times a second.
+        /// The cached replies to copy commands, which managers repeat several times a second.
         var copies = RememberedReplies<CopyKey>(limit: 1_024)
 
-        /// The newest orders of each job that is known here.
+        /// The newest copy commands of each job that this node knows.
         var orders: [UInt64: NewestOrders] = [:]
     }
 
@@ -30,10 +32,12 @@ final class StateKeeper: Sendable {
     private let disk = PrivateDisk()
     private let state = Mutex(State())
 
-    /// For what is answered at once.
+    /// The thread for requests that complete quickly.
     private let reader: WorkThread
 
-    /// For copies, which may take long: each job has one of them, so that it holds up few others.
+    /// The threads for copies, which may take a long time.
+    ///
+    /// Each job is assigned to one thread, so it delays few other jobs.
     private let copiers: [WorkThread]
     private static let copierCount: UInt64 = 4
 
@@ -53,14 +57,14 @@ final class StateKeeper: Sendable {
         for copier in self.copiers { copier.close() }
     }
 
-    /// Everything that changes what is there of a job happens on one thread.
+    /// Returns the thread that performs all changes to the files of `job`.
     private func copier(of job: UInt64) -> WorkThread { self.copiers[Int(job % Self.copierCount)] }
 
     static func folder(of job: UInt64) -> String { "job-\(job)" }
 
     // MARK: Reading
 
-    /// Answers questions about files; returns at once.
+    /// Handles a file request asynchronously.
     func answer(_ question: NodeQuestion, _ give: @escaping @Sendable (NodeReply) -> Void) {
         self.reader.post { give(self.read(question)) }
     }
@@ -87,7 +91,7 @@ final class StateKeeper: Sendable {
         }
     }
 
-    /// - Throws: Nothing outside the directory is anybody's business.
+    /// Resolves a relative path, and throws if it is outside the state directory.
     private func path(_ relative: String) throws(EnvironmentError) -> String {
         let parts = relative.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.first?.hasPrefix("job-") == true, parts.allSatisfy({ !$0.isEmpty && $0 != "." && $0 != ".." }),
@@ -100,9 +104,11 @@ final class StateKeeper: Sendable {
 
     // MARK: Copying
 
-    /// Carries an order out, and answers then; whoever asks again meanwhile learns that it is under way.
+    /// Executes a copy command and replies when it has finished.
     ///
-    /// `isFree` says whether no worker of the job runs here any more.
+    /// A repeated request in the meantime is told that the copy is in progress.
+    ///
+    /// `isFree` returns whether all workers of the job on this node have exited.
     func copy(
         _ order: StreamSupervisor.CopyOrder,
         job: UInt64,
@@ -121,7 +127,7 @@ final class StateKeeper: Sendable {
         }
         if let known { return give(known) }
         self.copier(of: job).post {
-            // Another may have come while this one waited.
+            // A newer command may have arrived while this one was queued.
             let isNewest = self.state.withLock { $0.orders[job]?.admit(order, epoch: epoch) ?? true }
             let reply = isNewest ? self.carryOut(order, job: job, isFree: isFree) : Self.overtaken
             self.state.withLock { $0.copies.end(key, with: reply) }
@@ -131,13 +137,14 @@ final class StateKeeper: Sendable {
 
     private static let overtaken = NodeReply.problem("a newer order took its place")
 
-    /// Milliseconds that a worker may take to be gone that was ended.
+    /// The time in milliseconds that a terminated worker may take to exit.
     private static let endTimeout: Int64 = 10_000
 
     private func carryOut(_ order: StreamSupervisor.CopyOrder, job: UInt64, isFree: () -> Bool) -> NodeReply {
         let folder = "\(self.directory)/\(Self.folder(of: job))"
         do {
-            // Whoever takes a copy isn't where the job's worker runs: what is here still belongs to an earlier run.
+            // A node that receives a copy does not run the job's current worker, so any worker here belongs to an
+            // earlier run.
             let pause = Wakeup()
             for _ in 0..<Self.endTimeout / 20 where !isFree() { pause.wait(milliseconds: 20) }
             guard isFree() else { return .problem("an earlier worker of the job doesn't end there") }
@@ -153,7 +160,7 @@ final class StateKeeper: Sendable {
         }
     }
 
-    /// What a run began there that no checkpoint came of.
+    /// Removes the directories of streams that a run started but never checkpointed.
     private func removeStreams(of folder: String, but kept: Set<String>) throws(CheckpointError) {
         for name in (try? self.disk.list(folder)) ?? [] where !kept.contains(name) {
             try DiskCheckpointStore(disk: self.disk, directory: "\(folder)/\(name)").removeAll(but: [:])
@@ -174,7 +181,7 @@ final class StateKeeper: Sendable {
             "no node has checkpoint \(checkpoint.number) of \(checkpoint.stream) any more"
         )
         let source = "\(Self.folder(of: checkpoint.job))/\(checkpoint.stream)"
-        // From here first, where another job left it.
+        // Prefer a local copy that another job has left.
         for holder in checkpoint.holders.sorted(by: { own, _ in own == self.id }) {
             let isHere = holder == self.id
             guard !isHere || checkpoint.job != job else { continue }
@@ -194,7 +201,7 @@ final class StateKeeper: Sendable {
 
     // MARK: Removing
 
-    /// Removes the state of jobs that nobody wants any more.
+    /// Removes the state of all jobs up to `newest` that are not listed in `jobs`.
     func keepOnly(_ jobs: [UInt64], through newest: UInt64) {
         let kept = Set(jobs)
         self.state.withLock { state in

@@ -8,46 +8,51 @@ internal import SecureChannels
 internal import Synchronization
 internal import WorkerService
 
-/// Worker processes over the nodes of a cluster: starts them elsewhere for the jobs that are managed here, and here for
-/// managers elsewhere.
+/// The worker processes of a cluster, as seen from one node.
+///
+/// It starts workers on any node for locally managed jobs, and starts workers on this node for remote managers.
 final class ClusterWorkers: Sendable {
     private struct State {
         var nodes: [WorkerNode] = []
 
-        /// For how many workers there is room, as far as nodes have answered; nil: an older version, which knows no such number.
+        /// The slot count of each node that has replied.
+        ///
+        /// A nil value means that the node runs an older version without slots.
         var slots: [ReplicaID: Int?] = [:]
 
-        /// Begins anywhere: other nodes remember numbers of this one's earlier lives.
+        /// The last command number.
+        ///
+        /// It starts at a random value because other nodes remember the numbers of this node's earlier incarnations.
         var lastNumber = SystemEntropy().next() >> 1
 
-        /// Ordered by this node, by number.
+        /// The workers that this node has requested, by number.
         var ordered: [UInt64: OrderedWorker] = [:]
 
-        /// From managers, not carried out yet.
+        /// The commands from managers that have not been executed yet.
         var orders: [(order: WorkerOrder, manager: ReplicaID)] = []
 
-        /// Run here, by the node that ordered them and its number.
+        /// The workers that run on this node, keyed by the requesting node and its command number.
         var running: [RunningWorker: (worker: any LaunchedWorker, order: WorkerOrder)] = [:]
 
-        /// How the last that ended here did: their orders may come again.
+        /// The exit status of the most recent workers on this node, retained because their commands may be repeated.
         var ended: [(worker: RunningWorker, end: ProcessEnd)] = []
 
-        /// Whether this node ends.
+        /// Whether this node is shutting down.
         var isStopping = false
     }
 
     private struct OrderedWorker {
-        /// Starts the process, and ends it once it is cancelled.
+        /// The command that starts the process or, after cancellation, ends it.
         var order: WorkerOrder
 
-        /// Of the nodes that it may run on.
+        /// The requirements for the nodes on which the worker may run.
         var needs: NodeNeeds
 
-        /// Nil until one is up that will do.
+        /// The worker's node, or nil until a suitable node is up.
         var node: ReplicaID?
         let onEnd: @Sendable (ProcessEnd) -> Void
 
-        /// Whether the node has said that it runs, as it is to.
+        /// Whether the node has confirmed that the worker is running as requested.
         var isConfirmed = false
     }
 
@@ -60,19 +65,19 @@ final class ClusterWorkers: Sendable {
 
     private let node: ClusterNode
 
-    /// Of this node.
+    /// The ID of this node.
     let id: ReplicaID
 
-    /// Below it each job has its state.
+    /// The directory that contains the state of each job.
     private let stateDirectory: String
 
-    /// Where workers find the managers of this node.
+    /// The host at which workers reach the managers on this node.
     let host: String
     let logs: WorkerLogs
     let placements = StreamPlacements()
     private let state: Mutex<State>
 
-    /// Rings when a worker has ended.
+    /// A signal that a worker has exited.
     private let wakeup = Wakeup()
 
     init(node: ClusterNode, id: ReplicaID, host: String, stateDirectory: String, logs: WorkerLogs) {
@@ -84,7 +89,7 @@ final class ClusterWorkers: Sendable {
         self.state = Mutex(State())
     }
 
-    /// Of this node as its credentials are now; nil where its cluster has none.
+    /// The TLS configuration from this node's current credentials, or nil if the cluster has no credentials.
     var security: NodeTLS? {
         get throws(PeerRefusal) {
             let configuration = self.node.configuration
@@ -92,10 +97,10 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// Those that are up, in ascending order.
+    /// The nodes that are up, in ascending order.
     var nodes: [WorkerNode] { self.state.withLock { $0.nodes } }
 
-    /// For how many workers each of them has room.
+    /// The number of worker slots of each node that is up.
     var slots: [SlotQueue.Node] {
         self.state.withLock { state in
             state.nodes.map { node in
@@ -105,7 +110,9 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// How many workers a job gets that wants so many; nodes that haven't said how many slots they have count as the others do.
+    /// Returns the number of workers granted to a job that requests `wanted`.
+    ///
+    /// Nodes that have not reported their slot count are assumed to have the default.
     func count(wanted: Int, on needs: NodeNeeds) -> Int {
         let nodes = self.state.withLock { state in
             state.nodes.meeting(needs).map { node in
@@ -118,12 +125,14 @@ final class ClusterWorkers: Sendable {
 
     var knowsAllSlots: Bool { self.state.withLock { state in state.nodes.allSatisfy { state.slots[$0.id] != nil } } }
 
-    /// Whether workers on a node tell their spans: those of older versions don't.
+    /// Whether workers on a node report their spans.
+    ///
+    /// Workers of older versions do not.
     func knowsTraces(_ node: ReplicaID) -> Bool { self.state.withLock { $0.slots[node].flatMap(\.self) != nil } }
 
-    /// Asks the nodes for how many workers each has room: one that was started again may have changed its mind.
+    /// Requests the slot count of every node, since it may change when a node restarts.
     ///
-    /// `onNews` is called when one says another number than before.
+    /// `onNews` is called when a node reports a different count.
     func askForSlots(onNews: @escaping @Sendable () -> Void) {
         for target in self.nodes.map(\.id) {
             self.node.post { node in
@@ -143,10 +152,10 @@ final class ClusterWorkers: Sendable {
 
     private static let slotMilliseconds: Int64 = 1_000
 
-    /// Processes on this node.
+    /// The number of worker processes on this node.
     var runningCount: Int { self.state.withLock { $0.running.count } }
 
-    /// Workers on nodes that are gone have ended, as far as anybody can tell.
+    /// Updates the list of nodes that are up, and treats the workers on all other nodes as ended.
     func present(_ nodes: [WorkerNode]) {
         let lost = self.state.withLock { state in
             state.nodes = nodes
@@ -158,11 +167,13 @@ final class ClusterWorkers: Sendable {
         for worker in lost { worker.onEnd(.other("was lost with node \(worker.node ?? self.id)")) }
     }
 
-    // MARK: For jobs that are managed here
+    // MARK: Locally managed jobs
 
-    /// Starts a worker for subtasks of a job; `onEnd` is as ``WorkerLauncher/launch(_:manager:onEnd:)`` says.
+    /// Starts a worker for subtasks of a job.
     ///
-    /// `before` says where those of its last run were, by their places.
+    /// For `onEnd`, see ``WorkerLauncher/launch(_:manager:onEnd:)``.
+    ///
+    /// `before` lists the nodes of the previous run's workers, by worker index.
     func launch(
         _ worker: WorkerID,
         of job: UInt64,
@@ -177,7 +188,9 @@ final class ClusterWorkers: Sendable {
         return self.order(worker, of: job, on: target, needs, manager, onEnd)
     }
 
-    /// Starts a worker for subtasks of a stream whose program runs on `home`: on another node where there is one.
+    /// Starts a worker for subtasks of a stream whose program runs on `home`.
+    ///
+    /// It uses another node if one is available.
     func launchMember(
         _ worker: WorkerID,
         of job: UInt64,
@@ -191,17 +204,17 @@ final class ClusterWorkers: Sendable {
         return self.order(worker, of: job, on: target, needs, manager, onEnd)
     }
 
-    /// One of the nodes that will do, in turn; nil where there is none.
+    /// Returns a suitable node in round-robin order, or nil if there is none.
     private func place(_ number: Int, meeting needs: NodeNeeds) -> ReplicaID? {
         let nodes = self.nodes.meeting(needs)
         guard nodes.isEmpty else { return nodes[number % nodes.count].id }
         return needs.isEmpty ? self.id : nil
     }
 
-    /// On which nodes the workers of a job are, by their places; empty where one has none yet.
+    /// Returns the nodes of a job's workers by worker index, or an empty array if any worker has no node yet.
     func nodes(of job: UInt64) -> [ReplicaID] {
         let own = self.state.withLock { $0.ordered.values.filter { $0.order.job == job && !$0.order.isEnd } }
-        // Several jobs of a program may run at once: the newest says it.
+        // Several jobs of a program may run concurrently, so use the newest worker for each index.
         let nodes = Dictionary(own.sorted { $0.order.number < $1.order.number }.map { ($0.order.place, $0.node) }) {
             $1
         }
@@ -209,19 +222,21 @@ final class ClusterWorkers: Sendable {
         return known.count == nodes.count ? known : []
     }
 
-    /// What a worker of a job waits for; nil where all have a node.
+    /// Describes the node that a worker of the job is waiting for, or returns nil if all workers have a node.
     func want(of job: UInt64) -> String? {
         self.state.withLock { state in
             state.ordered.values.first { $0.order.job == job && $0.node == nil }?.needs.summary
         }
     }
 
-    /// Whether a worker waits for a node; a token tells the jobs of a program apart.
+    /// Whether a worker is waiting for a node.
+    ///
+    /// The token distinguishes the jobs of a program.
     func hasWaiting(_ token: JobToken) -> Bool {
         self.state.withLock { $0.ordered.values.contains { $0.node == nil && $0.order.token == token.text } }
     }
 
-    /// Workers that wait for a node may run on these too.
+    /// Allows the workers that are waiting for a node to run on `nodes` as well.
     func widen(_ token: JobToken, by nodes: Set<ReplicaID>) {
         self.state.withLock { state in
             for (number, worker) in state.ordered where worker.order.token == token.text && worker.node == nil {
@@ -231,7 +246,9 @@ final class ClusterWorkers: Sendable {
         self.repeatOrders()
     }
 
-    /// Starts the worker that runs all of a program with streams; `onEnd` is as ``WorkerLauncher/launch(_:manager:onEnd:)`` says.
+    /// Starts the worker that runs an entire program with streams.
+    ///
+    /// For `onEnd`, see ``WorkerLauncher/launch(_:manager:onEnd:)``.
     func launchProgram(
         _ job: UInt64,
         life: Int,
@@ -276,7 +293,8 @@ final class ClusterWorkers: Sendable {
         return RemoteWorker(workers: self, target: target, needs: needs, number: number)
     }
 
-    /// Sends the orders again that nobody has confirmed, as a node may have been starting, and those that had no node and find one.
+    /// Resends unconfirmed commands, since the target node may have been starting, and places workers that have no node
+    /// yet.
     func repeatOrders(only number: UInt64? = nil) {
         let orders = self.state.withLock { state in
             for (number, worker) in state.ordered where worker.node == nil {
@@ -292,7 +310,9 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// Ends a worker by force; `target` is where it was to run when it was ordered.
+    /// Kills a worker.
+    ///
+    /// `target` is the node that was chosen when the worker was requested.
     fileprivate func end(_ number: UInt64, on target: ReplicaID?) {
         let (isOrdered, unplaced) = self.state.withLock { state -> (Bool, OrderedWorker?) in
             guard let worker = state.ordered[number] else { return (false, nil) }
@@ -306,7 +326,7 @@ final class ClusterWorkers: Sendable {
         } else if isOrdered {
             self.repeatOrders(only: number)
         } else if let target {
-            // It was given up with its node, which may run on.
+            // The worker was considered lost with its node, but that node may still be running.
             var order = WorkerOrder(number: number)
             order.isEnd = true
             self.node.post { [order] in $0.tell(.order(order), to: target) }
@@ -322,14 +342,14 @@ final class ClusterWorkers: Sendable {
         if let end { ended?.onEnd(end) }
     }
 
-    // MARK: For managers elsewhere
+    // MARK: Remotely managed jobs
 
-    /// Takes an order without doing anything that takes time.
+    /// Enqueues a command without blocking.
     func add(_ order: WorkerOrder, from manager: ReplicaID) {
         self.state.withLock { $0.orders.append((order, manager)) }
     }
 
-    /// Starts and ends processes.
+    /// Executes the queued commands, which start and end processes.
     func carryOutOrders() {
         let orders = self.state.withLock { state in
             defer { state.orders = [] }
@@ -361,7 +381,8 @@ final class ClusterWorkers: Sendable {
             log: { self.logs.append($0, of: order.job) }
         )
         do {
-            // Held until it is noted: one that ends at once is taken out after it was put in.
+            // Hold the lock until the process is registered, so that an immediate exit is handled after the
+            // registration.
             try self.state.withLock { state throws(EnvironmentError) in
                 let process = try launcher.launch(id, manager: address) { end in
                     let end = self.state.withLock { $0.isStopping } ? .stoppedWithNode : end
@@ -380,7 +401,9 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// Orders come as often as it takes to be heard: only the first says it to the worker.
+    /// Ends a worker.
+    ///
+    /// The manager repeats the command until it gets a reply, so only the first one signals the process.
     private func end(_ worker: RunningWorker, _ tell: (ProcessEnd?) -> Void) {
         let (running, knownEnd) = self.state.withLock { state in
             defer { state.running[worker]?.order.isEnd = true }
@@ -389,7 +412,7 @@ final class ClusterWorkers: Sendable {
         if let running {
             if !running.order.isEnd { running.worker.end() }
         } else {
-            // The order to start it may still come.
+            // The start command may still arrive.
             let end = knownEnd ?? .other("was ended before it began")
             if knownEnd == nil { self.noteEnd(of: worker, end) }
             tell(end)
@@ -407,7 +430,7 @@ final class ClusterWorkers: Sendable {
         self.wakeup.signal()
     }
 
-    /// Ends the workers that run here, and waits until they are gone with what they kept on disk.
+    /// Ends the workers on this node, and waits until they have exited and their files are removed.
     func endAll() {
         let running = self.state.withLock { state in
             state.isStopping = true
@@ -419,13 +442,13 @@ final class ClusterWorkers: Sendable {
         }
     }
 
-    /// Five seconds in all: one that hangs in a disk isn't waited for.
+    /// The number of polls, five seconds in total.
+    ///
+    /// A worker that hangs in disk I/O is not awaited any longer.
     private static let endLooks = 50
     private static let endLookMilliseconds: Int64 = 100
 
-    /// Ends whatever runs the program of a job here for an earlier run.
-    ///
-    /// - Returns: True when nothing of it is left.
+    /// Ends any process on this node that runs the job's program for an earlier run, and returns true if none is left.
     func endProgram(_ job: UInt64) -> Bool {
         let workers = self.state.withLock { $0.running.values.filter { $0.order.isProgram && $0.order.job == job } }
         for (worker, _) in workers { worker.end() }
@@ -433,11 +456,11 @@ final class ClusterWorkers: Sendable {
     }
 }
 
-/// A worker process on some node.
+/// A handle to a worker process on any node.
 private struct RemoteWorker: LaunchedWorker {
     let workers: ClusterWorkers
 
-    /// Nil where it waits for a node.
+    /// The worker's node, or nil if the worker is waiting for one.
     let target: ReplicaID?
     let needs: NodeNeeds
     let number: UInt64

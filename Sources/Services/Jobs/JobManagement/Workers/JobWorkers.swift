@@ -7,26 +7,26 @@ internal import Platform
 internal import Synchronization
 internal import WorkerService
 
-/// Starts the workers that run subtasks of one job.
+/// A launcher for the workers that run the subtasks of one job.
 final class JobWorkers: WorkerLauncher {
     typealias Look = @Sendable (_ nodes: [ReplicaID]) -> FileLocality
 
     private struct State {
         let needs: NodeNeeds
 
-        /// Where the job's files are; nil: everywhere.
+        /// The locations of the job's files, or nil if every node has them.
         var input: UnitedFiles?
         var plan: SitePlan?
 
-        /// Asks nodes whether they see all of them.
+        /// A function that asks nodes whether they see all of the files.
         var look: Look?
 
-        /// Of nodes that came later, or had no answer before.
+        /// The file locality of nodes that joined later or did not reply earlier.
         var locality = FileLocality([:])
         var asked: Set<ReplicaID> = []
         var lookedAt: Duration?
 
-        /// By which the job knows its workers; nil before there are any.
+        /// The token by which the job identifies its workers, or nil before the first launch.
         var token: JobToken?
     }
 
@@ -35,18 +35,20 @@ final class JobWorkers: WorkerLauncher {
     private let before: [ReplicaID]
     private let workerCount: Int
 
-    /// Those that read.
+    /// The number of workers that read input.
     private let readerCount: Int
     private let state: Mutex<State>
     private let clock = SystemMonotonicClock()
 
+    /// Creates a launcher.
+    ///
     /// - Parameters:
-    ///   - job: Whose they are.
-    ///   - needs: The nodes that they may run on.
-    ///   - count: How many there are.
-    ///   - readerCount: How many of them read.
-    ///   - before: Where those of its last run were, by their places.
-    ///   - workers: All of this node.
+    ///   - job: The job that the workers belong to.
+    ///   - needs: The requirements for the nodes on which the workers may run.
+    ///   - count: The number of workers.
+    ///   - readerCount: The number of workers that read input.
+    ///   - before: The nodes of the previous run's workers, by worker index.
+    ///   - workers: This node's view of all workers in the cluster.
     init(
         of job: UInt64,
         on needs: NodeNeeds,
@@ -63,20 +65,19 @@ final class JobWorkers: WorkerLauncher {
         self.state = Mutex(State(needs: needs))
     }
 
-    /// The nodes that they may run on.
+    /// The nodes on which the workers may run.
     var candidates: [ReplicaID] { self.workers.nodes.meeting(self.state.withLock { $0.needs }).map(\.id) }
 
-    /// What keeps them from running on any node, for people; nil where nothing does.
+    /// A human-readable description of the workers' node requirements, or nil if there are none.
     var want: String? { self.state.withLock { $0.needs.isEmpty ? nil : $0.needs.summary } }
 
-    /// The one that manages the job.
+    /// The node that manages the job.
     var ownNode: ReplicaID { self.workers.id }
 
-    /// Runs workers only where they have something to read.
+    /// Restricts the workers to nodes that have input to read, and returns the shortage if the workers cannot cover all
+    /// of the input.
     ///
-    /// `look` asks nodes that come later whether they see all of it.
-    ///
-    /// - Returns: What is missing, where they can't see all of it.
+    /// `look` asks nodes that join later whether they see all of the input.
     func keep(to input: UnitedFiles, _ look: @escaping Look) -> Shortage? {
         guard !input.sites.isEmpty else { return nil }
         let plan = SitePlan(
@@ -95,15 +96,15 @@ final class JobWorkers: WorkerLauncher {
         return nil
     }
 
-    /// Too few readers.
+    /// A shortage of workers that read input.
     struct Shortage {
         let neededCount: Int
 
-        /// Whether there are too few workers, too.
+        /// Whether the total number of workers is also too small.
         let isOfWorkers: Bool
     }
 
-    /// The places of the workers that can read a split; nil: all.
+    /// Returns the indexes of the workers that can read a split, or nil if all of them can.
     func places(of split: SplitID) -> Set<Int>? {
         self.state.withLock { state in
             guard let input = state.input, let plan = state.plan else { return nil }
@@ -111,7 +112,7 @@ final class JobWorkers: WorkerLauncher {
         }
     }
 
-    /// The nodes that see the file of a split; nil until the input is listed.
+    /// Returns the nodes that see the file of a split, or nil until the input has been listed.
     func nodes(seeing split: SplitID) -> Set<ReplicaID>? {
         self.state.withLock { $0.input.map { $0.sites[$0.site(of: split.rawValue)] } }
     }
@@ -129,10 +130,10 @@ final class JobWorkers: WorkerLauncher {
         return self.workers.launch(worker, of: self.job, on: needs, before: before, manager: manager, onEnd)
     }
 
-    /// From one question to the next while a worker waits.
+    /// The interval between queries while a worker is waiting for a node.
     private static let lookInterval = Duration.seconds(5)
 
-    /// Asks nodes again where a worker waits for one: some may have come, or see now what they didn't.
+    /// Queries the nodes again if a worker is waiting for one, since nodes may have joined or may see more files now.
     func lookAgain() {
         let now = self.clock.now
         let isDue = self.state.withLock { state in

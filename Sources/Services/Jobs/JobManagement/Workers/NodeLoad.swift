@@ -1,19 +1,21 @@
 internal import Platform
 
-/// What a node has to do, and has room for.
+/// The current load and capacity of a node.
 package struct NodeLoad: Hashable, Sendable, Codable {
-    /// Worker processes that run there, and for how many there is room.
+    /// The number of worker processes that run on the node.
+    ///
+    /// `slots` is the maximum.
     package let workers: Int
     package let slots: Int
 
-    /// Threads that wanted one of the machine's processors in the last minute, on average.
+    /// The load average of the machine over the last minute.
     package let load: Double?
     package let processors: Int
 
-    /// What the machine, or the node's control group, still has.
+    /// The memory that is still available to the machine or to the node's control group.
     package let availableBytes: Int64?
 
-    /// Of this machine now.
+    /// Measures the current load of this machine.
     init(workers: Int, slots: Int) {
         self.workers = workers
         self.slots = slots

@@ -2,24 +2,24 @@ internal import ClusterCore
 internal import ClusterService
 internal import CoreTypes
 
-/// On which nodes the workers of a job may run.
+/// The requirements for the nodes on which the workers of a job may run.
 struct NodeNeeds: Hashable, Sendable {
     var labels = NodeLabels()
 
-    /// The nodes that see what it reads; nil: all do.
+    /// The nodes that can access the job's input, or nil if all nodes can.
     var seeing: Set<ReplicaID>?
 
-    /// Whether any node will do.
+    /// Whether every node is suitable.
     var isEmpty: Bool { self.labels.isEmpty && self.seeing == nil }
 
-    /// What it waits for where no node will do, for people.
+    /// A human-readable description of the node that the job waits for if no suitable node is up.
     var summary: String {
         self.seeing == nil ? "a node with \(self.labels)" : "a node that sees what it reads"
     }
 }
 
 extension [WorkerNode] {
-    /// Those that will do.
+    /// Returns the nodes that meet the requirements.
     func meeting(_ needs: NodeNeeds) -> [WorkerNode] {
         self.with(needs.labels).filter { needs.seeing?.contains($0.id) ?? true }
     }

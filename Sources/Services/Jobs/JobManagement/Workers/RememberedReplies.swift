@@ -1,20 +1,20 @@
-/// What came of orders that may come again: whoever gave one asks until it is carried out.
+/// A cache of the replies to commands that may be repeated, because the sender polls until a command has completed.
 struct RememberedReplies<Key: Hashable & Sendable>: Sendable {
     private var replies: [Key: NodeReply] = [:]
 
-    /// Oldest first.
+    /// The keys in order of insertion.
     private var keys: [Key] = []
     private let limit: Int
 
-    /// The oldest are forgotten when there are more than `limit`.
+    /// Creates a cache that evicts the oldest entries when it has more than `limit`.
     init(limit: Int) {
         self.limit = limit
     }
 
-    /// Nil for an order that wasn't begun, or is forgotten.
+    /// The reply to a command, or nil if the command was never started or has been evicted.
     subscript(key: Key) -> NodeReply? { self.replies[key] }
 
-    /// Those that aren't carried out yet.
+    /// The number of commands that are still in progress.
     var workingCount: Int { self.replies.values.count { $0 == .working } }
 
     mutating func begin(_ key: Key) {

@@ -1,28 +1,32 @@
 internal import Platform
 internal import Synchronization
 
-/// The newest of what the worker processes of this node said, for each job, since the node was started.
+/// The most recent log output of this node's worker processes since the node started, by job.
 ///
 /// Isolation: any thread.
 package final class WorkerLogs: Sendable {
     private struct State {
         var texts: [UInt64: [UInt8]] = [:]
 
-        /// The one that spoke last comes last.
+        /// The jobs in the order of their last output, most recent last.
         var jobs: [UInt64] = []
     }
 
     private let state = Mutex(State())
 
-    /// Bytes of each job, twice that before the older half goes.
+    /// The number of bytes retained per job.
+    ///
+    /// The buffer grows to twice this size before the older half is dropped.
     static let bytesLimit = 256 << 10
 
-    /// Of others only the log of the node still has something.
+    /// The number of jobs whose output is retained.
+    ///
+    /// The output of other jobs remains only in the node's log.
     static let jobsLimit = 64
 
     package init() {}
 
-    /// Adds what workers of a job said, and hands it on to the log of this node.
+    /// Appends output from a job's workers and forwards it to this node's log.
     func append(_ bytes: [UInt8], of job: UInt64) {
         ProcessOutput.writeErrors(bytes)
         self.note(bytes, of: job)
@@ -31,7 +35,7 @@ package final class WorkerLogs: Sendable {
     /// Adds a line about a worker.
     func note(_ line: String, of job: UInt64) { self.note(Array("[\(line)]\n".utf8), of: job) }
 
-    /// Adds whole lines.
+    /// Appends complete lines.
     package func note(_ bytes: [UInt8], of job: UInt64) {
         self.state.withLock { state in
             if let place = state.jobs.firstIndex(of: job) { state.jobs.remove(at: place) }
@@ -44,7 +48,7 @@ package final class WorkerLogs: Sendable {
         }
     }
 
-    /// Whole lines, ``bytesLimit`` at most.
+    /// Returns the newest complete lines of a job, up to ``bytesLimit`` bytes.
     func text(of job: UInt64) -> [UInt8] {
         let text = self.state.withLock { $0.texts[job] } ?? []
         return text.count > Self.bytesLimit ? Self.newest(of: text) : text

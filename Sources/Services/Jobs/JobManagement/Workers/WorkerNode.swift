@@ -6,7 +6,7 @@ package import CoreTypes
 package struct WorkerNode: Hashable, Sendable {
     package var id: ReplicaID
 
-    /// Of the address by which others reach it.
+    /// The host of the address at which other nodes reach this node.
     package var host: String
     package var labels: NodeLabels
 
@@ -18,17 +18,17 @@ package struct WorkerNode: Hashable, Sendable {
 }
 
 extension [WorkerNode] {
-    /// Those that have some labels.
+    /// Returns the nodes that have all of the given labels.
     package func with(_ labels: NodeLabels) -> [WorkerNode] { self.filter { $0.labels.contains(labels) } }
 
-    /// On how many machines they are; 1 where there is none.
+    /// The number of distinct machines among the nodes, at least 1.
     package var machineCount: Int { Swift.max(1, Set(self.map(\.host)).count) }
 }
 
 extension [ClusterMember] {
-    /// The members that run workers, are up and answer, in ascending order.
+    /// The members that run workers and are up and reachable, in ascending order.
     var workers: [WorkerNode] {
-        // Where no node is there for workers, those that decide run them.
+        // If no node has the worker role, the voters run the workers.
         let role: NodeRoles = self.contains { $0.roles.contains(.worker) } ? .worker : .voter
         return self.filter { $0.isPresent && $0.roles.contains(role) }.map { member in
             WorkerNode(id: member.id, host: member.host, labels: member.labels)
@@ -37,6 +37,6 @@ extension [ClusterMember] {
 }
 
 extension ClusterNode {
-    /// The nodes that run workers, are up and answer.
+    /// The nodes that run workers and are up and reachable.
     package var workerNodes: [WorkerNode] { self.members.workers }
 }

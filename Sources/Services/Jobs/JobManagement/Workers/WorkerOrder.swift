@@ -4,27 +4,31 @@ internal import CoreTypes
 internal import JobsCore
 internal import Platform
 
-/// What the manager of a job wants of a node: a worker process to start, or to end.
+/// A command from a job's manager to a node to start or end a worker process.
 struct WorkerOrder: Hashable, Sendable {
-    /// Names the worker between the two nodes.
+    /// The number by which the two nodes identify the worker.
     var number: UInt64
 
-    /// To end it; else to start it.
+    /// Whether the command ends the worker instead of starting it.
     var isEnd = false
 
-    /// Where in its job the worker is, and which one in that place.
+    /// The worker's index within its job.
+    ///
+    /// The next property distinguishes successive workers with the same index.
     var place = 0
     var life = 0
 
-    /// Where it finds its manager, and the secret by which it is known there.
+    /// The host of the worker's manager.
+    ///
+    /// The worker connects to it at `port` and authenticates with `token`.
     var host = ""
     var port = 0
     var token = ""
 
-    /// The job that it is for.
+    /// The job that the worker belongs to.
     var job: UInt64 = 0
 
-    /// Whether it runs the job's program as a whole, and not subtasks.
+    /// Whether the worker runs the job's entire program instead of subtasks.
     var isProgram = false
 
     init(number: UInt64) {
@@ -32,13 +36,15 @@ struct WorkerOrder: Hashable, Sendable {
     }
 }
 
-/// What nodes say to each other about worker processes.
+/// A message between nodes about a worker process.
 enum WorkerMessage: Hashable, Sendable {
     case order(WorkerOrder)
-    /// The worker of an order runs, or has ended, and how.
+    /// The status of a commanded worker.
+    ///
+    /// `end` is nil while it is running.
     case news(of: UInt64, end: ProcessEnd?)
 
-    /// Nil for what isn't one.
+    /// Decodes a message, or returns nil if the bytes are not a worker message.
     init?(_ bytes: [UInt8]) {
         guard let message = try? Weir_Cluster_ClusterMessage(serializedBytes: bytes) else { return nil }
         switch message.payload {
@@ -90,6 +96,8 @@ extension WorkerOrder {
 }
 
 extension ClusterNode {
-    /// Says something about workers to a node, which may be this one; it can be lost.
+    /// Sends a worker message to a node, which may be this node.
+    ///
+    /// The message may be lost.
     func tell(_ message: WorkerMessage, to node: ReplicaID) { self.tell(message.bytes, to: node, of: .jobs) }
 }

@@ -1,10 +1,13 @@
-/// Checkpoints on a disk that exist only once others agree: in a cluster, when nodes have copies and the log names them.
+/// A checkpoint store on disk whose checkpoints take effect only after external agreement.
+///
+/// In a cluster, that is when other nodes have copies and the log records them.
 package struct AgreedCheckpointStore: CheckpointStore {
     private let base: DiskCheckpointStore
     private let agree: @Sendable (CheckpointManifest) -> Void
 
-    /// `agree` is given each manifest that is on the disk, and returns when its checkpoint exists; where that can't be known it
-    /// doesn't return.
+    /// Creates a store that calls `agree` with each manifest once it is on disk.
+    ///
+    /// `agree` returns when the checkpoint is committed. If the outcome is unknown, it never returns.
     package init(_ base: DiskCheckpointStore, agree: @escaping @Sendable (CheckpointManifest) -> Void) {
         self.base = base
         self.agree = agree

@@ -1,24 +1,27 @@
 internal import Compression
 package import Environment
 
-/// The file of a subtask's state: zstd frames, each with a checksum of its content and one of its bytes, so that damage is
-/// found without decompressing.
+/// The file format of a subtask's state.
+///
+/// The file consists of zstd frames. Each has a checksum of its content and one of its compressed bytes, so corruption
+/// is detected
+/// without decompressing.
 ///
 /// | bytes | field                                                                    |
 /// | ----: | ------------------------------------------------------------------------ |
 /// |     8 | magic "WEIRBLB2"                                                         |
-/// |  4, 4 | of each frame: length of the frame, length of its content, LE            |
+/// |  4, 4 | for each frame: length of the frame, length of its content, LE           |
 /// |     4 | ``CRC32`` of these two and of the frame, LE                              |
 /// |     – | the frame                                                                |
-/// | 4, 4, 4 | 0, 0, 0: the end                                                       |
-/// |     8 | length of all content, LE                                                |
+/// | 4, 4, 4 | 0, 0, 0: end marker                                                    |
+/// |     8 | total length of the content, LE                                          |
 enum CheckpointBlob {
     fileprivate static let magic = Array("WEIRBLB2".utf8)
 
-    /// Content of one frame.
+    /// The maximum content size of one frame.
     static let frameLimit = 1 << 20
 
-    /// Before each frame.
+    /// The size of the header that precedes each frame.
     static let headerBytes = 12
 
     fileprivate static func frame(_ content: ArraySlice<UInt8>, _ codec: inout ZstdBlockCompressor) throws -> [UInt8] {
@@ -54,9 +57,9 @@ enum CheckpointBlob {
         (0..<MemoryLayout<Number>.size).map { UInt8(truncatingIfNeeded: number >> Number($0 * 8)) }
     }
 
-    /// Reads the content of a blob as a whole.
+    /// Reads the entire content of a blob.
     ///
-    /// - Throws: ``CheckpointError/damaged(_:_:)`` where a byte isn't as it was written.
+    /// Throws ``CheckpointError/damaged(_:_:)`` if the file is corrupt.
     static func read(_ path: String, on disk: any Disk) throws(CheckpointError) -> [UInt8] {
         let frames = try BlobFrames(path, on: disk)
         var content: [UInt8] = []
@@ -79,7 +82,7 @@ enum CheckpointBlob {
     }
 }
 
-/// Writes a blob piece by piece.
+/// A writer that creates a blob incrementally.
 package final class BlobWriter {
     private let file: any DiskFile
     private let path: String
@@ -105,7 +108,7 @@ package final class BlobWriter {
         self.hash.update(bytes)
     }
 
-    /// What everything that was written comes to.
+    /// The hash of all bytes written so far.
     var contentHash: String { self.hash.finish() }
 
     package func append(_ piece: ArraySlice<UInt8>) throws(CheckpointError) {
@@ -124,9 +127,7 @@ package final class BlobWriter {
         }
     }
 
-    /// Ends the blob and makes it durable.
-    ///
-    /// - Returns: Bytes on disk.
+    /// Completes the blob, makes it durable, and returns its size on disk.
     package func finish() throws(CheckpointError) -> Int64 {
         do {
             let end =
@@ -141,7 +142,7 @@ package final class BlobWriter {
     }
 }
 
-/// Reads a blob from its beginning to its end, a frame at a time.
+/// A reader that reads a blob sequentially, one frame at a time.
 final class BlobFrames {
     private let file: any DiskFile
     private let path: String
@@ -166,7 +167,7 @@ final class BlobFrames {
         }
     }
 
-    /// The content of the next frame; nil behind the last.
+    /// Returns the content of the next frame, or nil after the last frame.
     func next() throws(CheckpointError) -> [UInt8]? {
         do {
             guard let (frame, count) = try self.nextFrame() else { return nil }
@@ -176,9 +177,9 @@ final class BlobFrames {
         }
     }
 
-    /// Passes over the next frame, whose bytes are as they were written.
+    /// Verifies the checksum of the next frame and skips it.
     ///
-    /// - Returns: False behind the last.
+    /// Returns false after the last frame.
     func skip() throws(CheckpointError) -> Bool {
         do {
             return try self.nextFrame() != nil
@@ -205,7 +206,7 @@ final class BlobFrames {
         return (frame, contentLength)
     }
 
-    /// Checks that nothing is left, and that the content is as long as it should be.
+    /// Checks that the file ends here and that the content has the expected length.
     func end(byteCount: Int64) throws(CheckpointError) {
         do {
             guard Self.number(try self.bytes(8)[...]) == UInt64(self.byteCount), self.byteCount == byteCount else {
@@ -239,7 +240,7 @@ final class BlobFrames {
         return bytes
     }
 
-    /// Little endian.
+    /// Decodes a little-endian number.
     private static func number(_ bytes: ArraySlice<UInt8>) -> UInt64 {
         bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }

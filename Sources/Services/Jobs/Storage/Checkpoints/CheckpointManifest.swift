@@ -1,20 +1,26 @@
 package import CoreTypes
 
-/// What a checkpoint consists of; it exists if and only if its manifest does.
+/// The list of a checkpoint's contents.
 ///
-/// A manifest is text, a fact a line, fields apart by single spaces; bytes of names other than printable ASCII, and `%`, are
-/// written `%XX`. The last line is `end` and a hash of all bytes before it (FNV-1a, 64 bits): a manifest that was cut or
-/// changed doesn't pass.
+/// A checkpoint exists if and only if its manifest does.
+///
+/// A manifest is text with one entry per line and fields separated by single spaces. In names, `%` and all bytes other
+/// than printable ASCII are written as `%XX`. The last line is `end` followed by a 64-bit FNV-1a hash of all preceding
+/// bytes, so a truncated or modified manifest is rejected.
 package struct CheckpointManifest: Hashable, Sendable {
-    /// A file with pieces of the state of one subtask, which may belong to several checkpoints.
+    /// A file with pieces of one subtask's state.
+    ///
+    /// It may belong to several checkpoints.
     package struct Blob: Hashable, Sendable {
         package let owner: StateOwner
 
-        /// The checkpoint that it was written for.
+        /// The checkpoint that the blob was written for.
         package let checkpoint: Int64
         package let file: String
 
-        /// Bytes of the state, and on disk.
+        /// The uncompressed size of the state.
+        ///
+        /// `storedByteCount` is its size on disk.
         package let byteCount: Int64
         package let storedByteCount: Int64
 
@@ -37,7 +43,9 @@ package struct CheckpointManifest: Hashable, Sendable {
     package struct Piece: Hashable, Sendable {
         package let owner: StateOwner
 
-        /// The checkpoint that its blob was written for, and its index there.
+        /// The checkpoint that the piece's blob was written for.
+        ///
+        /// `index` is the piece's position in that blob.
         package let checkpoint: Int64
         package let index: Int
         package let name: String
@@ -52,13 +60,13 @@ package struct CheckpointManifest: Hashable, Sendable {
         }
     }
 
-    /// Output that becomes visible because this checkpoint exists.
+    /// Output that becomes visible once this checkpoint is complete.
     package struct Delivery: Hashable, Sendable {
-        /// Which sink of the job: `output`, `alerts`, `late`, `dead-letters`.
+        /// The job's sink: `output`, `alerts`, `late` or `dead-letters`.
         package let sink: String
         package let subtask: Int
 
-        /// What the sink needs to find it again.
+        /// The token by which the sink finds the output again.
         package let token: String
 
         package init(sink: String, subtask: Int, token: String) {
@@ -71,26 +79,32 @@ package struct CheckpointManifest: Hashable, Sendable {
     package var number: Int64
     package var job: String
 
-    /// Says what the state means: the shape of each operator, in the job's own words.
+    /// The shape of each operator, as described by the job.
+    ///
+    /// It determines how the state is interpreted.
     package var operators: [String: String] = [:]
 
-    /// For each operator, hashes of the parameters and definitions that computed its state; nil if they are unknown.
+    /// The hashes of the parameters and definitions that computed each operator's state, or nil if they are unknown.
     ///
-    /// They are not part of ``text``, because earlier versions refuse lines that they do not know.
+    /// They are not part of ``text``, because earlier versions reject lines that they do not know.
     package var fingerprints: [String: [String: UInt64]]?
     package var parallelism: Int
     package var isSavepoint = false
 
-    /// Milliseconds since 1970.
+    /// The creation time in milliseconds since 1970.
     package var createdAt: Int64
     package var watermark: Int64
 
-    /// Those of the inputs of stages, by the names of their channels; empty where none was ahead of another.
+    /// The input watermark of each stage, by channel name.
+    ///
+    /// Empty if no stage was ahead of another.
     package var stageWatermarks: [String: Int64] = [:]
     package var splits: [SplitProgress] = []
     package var blobs: [Blob] = []
 
-    /// In the order in which the pieces of an owner are restored.
+    /// The pieces of state.
+    ///
+    /// Those of each owner are listed in the order in which they are restored.
     package var pieces: [Piece] = []
     package var deliveries: [Delivery] = []
 
@@ -102,17 +116,19 @@ package struct CheckpointManifest: Hashable, Sendable {
         self.watermark = watermark
     }
 
-    /// Whose state it holds, in order.
+    /// The owners of the state in the checkpoint, sorted.
     package var owners: [StateOwner] { Set(self.pieces.map(\.owner)).sorted() }
 
-    /// The blobs that were written for this checkpoint; the others belong to older ones as well.
+    /// The blobs that were written for this checkpoint.
+    ///
+    /// The other blobs are shared with older checkpoints.
     package var ownBlobs: [Blob] { self.blobs.filter { $0.checkpoint == self.number } }
 
-    /// The largest manifest that is read.
+    /// The maximum size of a manifest that is read.
     package static let byteLimit = 64 << 20
 }
 
-/// Why bytes aren't a manifest.
+/// An error in parsing a manifest.
 package struct ManifestError: Error, Hashable, Sendable, CustomStringConvertible {
     package let line: Int
     package let reason: String
@@ -185,7 +201,7 @@ extension CheckpointManifest {
         }
     }
 
-    /// - Returns: False where the fields aren't a fact.
+    /// Applies the fields of one line, and returns false if they are not a valid entry.
     private mutating func take(_ fields: [String]) -> Bool {
         let numbers = fields.map { Int64($0) }
         switch (fields[0], fields.count) {
@@ -216,7 +232,9 @@ extension CheckpointManifest {
         return true
     }
 
-    /// The time of the last record is there where the source gives one.
+    /// Parses a split entry.
+    ///
+    /// It includes the time of the last record only if the source provides one.
     private mutating func takeSplit(_ fields: [String], _ numbers: [Int64?]) -> Bool {
         guard let name = Self.unescaped(fields[1]), let position = numbers[2], let latest = numbers[3],
             fields.count == 5 || numbers[5] != nil
@@ -270,7 +288,9 @@ extension CheckpointManifest {
 
     private static func isPlain(_ byte: UInt8) -> Bool { byte > 0x20 && byte < 0x7F && byte != UInt8(ascii: "%") }
 
-    /// An empty text is `%`.
+    /// Escapes a name for use as a field.
+    ///
+    /// The empty string is written as `%`.
     static func escaped(_ text: String) -> String {
         if text.isEmpty { return "%" }
         var result = ""

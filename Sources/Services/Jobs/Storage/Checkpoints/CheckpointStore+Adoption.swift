@@ -1,7 +1,7 @@
 internal import Environment
 
 extension CheckpointManifest {
-    /// Tells it from any other of the same number.
+    /// A hash that distinguishes this checkpoint from any other with the same number.
     package var digest: UInt64 { Self.hash(self.text.utf8) }
 }
 
@@ -9,20 +9,20 @@ extension CheckpointManifest {
 extension DiskCheckpointStore {
     private static let outboxPrefix = "outbox-"
 
-    /// Files of a few bytes that say more than one checkpoint does.
+    /// Whether a file is one of the small metadata files that apply across checkpoints.
     private static func isRecord(_ name: String) -> Bool {
         name == "lineage" || (name.hasPrefix("delivered-") && !name.hasSuffix(".new"))
     }
 
-    /// Whether exactly this checkpoint is here.
+    /// Whether this store has the checkpoint with exactly this number and digest.
     package func holds(_ number: Int64, digest: UInt64) -> Bool { (try? self.manifest(number))?.digest == digest }
 
-    /// Removes all checkpoints but these, by number and digest, and what was left of attempts.
+    /// Removes all checkpoints and incomplete attempts, except the checkpoints that `kept` lists by number and digest.
     package func removeAll(but kept: [Int64: UInt64]) throws(CheckpointError) {
         for number in try self.attempts() {
             if let digest = kept[number], self.holds(number, digest: digest) { continue }
             self.remove(number)
-            // Whoever goes on from here takes the newest that it finds.
+            // The removal must succeed, because a run that resumes here uses the newest checkpoint that it finds.
             guard (try? self.manifest(number)) == nil else {
                 throw .state(
                     "can't remove checkpoint \(number) from '\(self.directory)', which counts for nothing any more"
@@ -31,12 +31,11 @@ extension DiskCheckpointStore {
         }
     }
 
-    /// Takes over a checkpoint with everything that a run needs which goes on from it.
+    /// Copies a checkpoint from `source`, with everything that a run needs to resume from it.
     ///
-    /// That is shared blobs, output that may not be delivered yet, and what is known of deliveries. Blobs that are here already
-    /// aren't read again.
-    ///
-    /// - Throws: Something can't be read there or written here; the checkpoint doesn't exist here then.
+    /// That includes shared blobs, output that may not have been delivered yet, and the delivery records. Blobs that
+    /// are already present are not read again. If reading or writing fails, the method throws and the checkpoint does
+    /// not exist in this store.
     package func adopt(_ number: Int64, from source: DiskCheckpointStore) throws(CheckpointError) {
         let manifest = try source.manifest(number)
         do {
@@ -56,17 +55,19 @@ extension DiskCheckpointStore {
         self.removeDeliveredOutput()
     }
 
-    /// Output that no checkpoint here has to deliver any more: only where a stream runs it is removed with its delivery.
+    /// Removes output that no checkpoint in this store has to deliver.
+    ///
+    /// Delivery itself removes output only on the node that runs the stream.
     private func removeDeliveredOutput() {
         guard let numbers = try? self.list().numbers, let names = try? self.disk.list(self.directory) else { return }
         let manifests = numbers.compactMap { try? self.manifest($0) }
-        // One that can't be read may need anything.
+        // An unreadable manifest might refer to any output.
         guard manifests.count == numbers.count else { return }
         let tokens = Set(manifests.flatMap(\.deliveries).map(\.token))
         for name in names where name.hasPrefix(Self.outboxPrefix) {
             let directory = "\(self.directory)/\(name)"
             for file in (try? self.disk.list(directory)) ?? [] where !tokens.contains(file) {
-                try? self.disk.remove("\(directory)/\(file)")  // the next copy tries again
+                try? self.disk.remove("\(directory)/\(file)")  // retried by the next copy
             }
         }
     }
@@ -85,7 +86,9 @@ extension DiskCheckpointStore {
         try self.disk.synchronizeDirectory(directory)
     }
 
-    /// What was delivered meanwhile is gone there, and nobody needs it here.
+    /// Copies the undelivered output of a sink.
+    ///
+    /// Output that was delivered in the meantime is missing at the source and is no longer needed.
     private func adoptOutbox(
         _ name: String,
         _ manifest: CheckpointManifest,
@@ -104,7 +107,7 @@ extension DiskCheckpointStore {
         try self.disk.synchronizeDirectory(directory)
     }
 
-    /// Copies a file so that it is there as a whole or not at all.
+    /// Copies a file atomically.
     private func take(_ path: String, as target: String, from disk: any Disk) throws(EnvironmentError) {
         let draft = "\(target).new"
         do throws(EnvironmentError) {

@@ -1,13 +1,14 @@
 internal import Environment
 
 extension DiskCheckpointStore {
-    /// Copies a checkpoint as a savepoint, which needs nothing beside it, and reads all of the copy.
+    /// Copies a checkpoint as a self-contained savepoint, and verifies the copy by reading all of it.
     ///
-    /// A stream may write and retire checkpoints of this store meanwhile.
+    /// A stream may write and retire checkpoints in this store concurrently.
     ///
     /// - Returns: The savepoint's manifest.
-    /// - Throws: There is one of that number in the target; the checkpoint was retired meanwhile, or is damaged; the disk
-    ///   refuses. What was copied is removed then; what was there before stays.
+    /// - Throws: An error if the target already has a checkpoint with that number, if the checkpoint was retired in the
+    ///   meantime or is
+    ///   corrupt, or if a disk operation fails. The partial copy is then removed, and existing files are kept.
     package func export(
         _ number: Int64,
         to target: DiskCheckpointStore

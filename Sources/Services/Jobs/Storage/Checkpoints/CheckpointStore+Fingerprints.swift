@@ -18,7 +18,7 @@ extension DiskCheckpointStore {
         let body = lines.sorted().joined()
         let bytes = Array((body + Self.lastLine(after: body) + "\n").utf8)
         let path = "\(self.path(manifest.number))/\(Self.fingerprintsName)"
-        // It exists only after an attempt that failed.
+        // The file exists only after a failed attempt.
         try? self.disk.remove(path)
         let file = try self.disk.createFile(path)
         let result = unsafe bytes.withUnsafeBytes { buffer in

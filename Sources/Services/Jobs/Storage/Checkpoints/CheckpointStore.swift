@@ -1,11 +1,13 @@
 package import Environment
 
-/// Why a checkpoint can't be written or read.
+/// An error in writing or reading a checkpoint.
 package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible {
     case disk(EnvironmentError)
-    /// A file of it isn't as it was written.
+    /// A file of the checkpoint is corrupt.
+    ///
+    /// The values are its path and the reason.
     case damaged(String, String)
-    /// State that is to be written can't be read.
+    /// The state to be written cannot be read.
     case state(String)
 
     package var description: String {
@@ -18,14 +20,16 @@ package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible
     }
 }
 
-/// Where the checkpoints of a job live.
+/// The storage for a job's checkpoints.
 ///
-/// In a cluster the manifest is an entry of the log and blobs are copied; here both are files.
+/// In a cluster, the manifest is a log entry and blobs are copied. In this store, both are files.
 package protocol CheckpointStore: Sendable {
-    /// Where all files of it are.
+    /// The directory that contains all files of the store.
     var directory: String { get }
 
-    /// Writes what a subtask adds to a checkpoint, durably; it belongs to none yet. A savepoint shares it with no other.
+    /// Durably writes a subtask's contribution to a checkpoint.
+    ///
+    /// The blob belongs to no checkpoint until one is committed, and a savepoint's blobs are not shared.
     func writeBlob(
         of owner: StateOwner,
         checkpoint: Int64,
@@ -33,12 +37,12 @@ package protocol CheckpointStore: Sendable {
         _ body: (StateBlobWriter) throws(CheckpointError) -> Void
     ) throws(CheckpointError) -> CheckpointManifest.Blob
 
-    /// Makes a checkpoint exist: all or nothing, durably.
+    /// Commits a checkpoint atomically and durably.
     ///
-    /// A savepoint gets copies of the blobs that others wrote: it needs nothing beside it.
+    /// A savepoint is self-contained, so it gets its own copies of the blobs that other checkpoints wrote.
     func commit(_ manifest: CheckpointManifest) throws(CheckpointError)
 
-    /// The numbers of the checkpoints that exist, oldest first, and the largest that any attempt at one has used.
+    /// Returns the numbers of the complete checkpoints, oldest first, and the highest number that any attempt has used.
     func list() throws(CheckpointError) -> (numbers: [Int64], lastNumber: Int64)
 
     func manifest(_ number: Int64) throws(CheckpointError) -> CheckpointManifest
@@ -48,32 +52,36 @@ package protocol CheckpointStore: Sendable {
         in manifest: CheckpointManifest
     ) throws(CheckpointError) -> StateBlobReader
 
-    /// Remembers that what a checkpoint holds for a sink was delivered, durably.
+    /// Durably records that a checkpoint's output for a sink has been delivered.
     func recordDelivery(of number: Int64, to sink: String) throws(CheckpointError)
 
-    /// The checkpoint that was delivered last to a sink, as far as was recorded.
+    /// Returns the last checkpoint that is recorded as delivered to a sink.
     func deliveredCheckpoint(of sink: String) throws(CheckpointError) -> Int64?
 
-    /// A name that no other life of the job has: made by `make` when it is first asked for.
+    /// Returns a name that is unique to this incarnation of the job.
+    ///
+    /// `make` creates it on first use.
     func lineage(_ make: () -> String) throws(CheckpointError) -> String
 
-    /// Removes a checkpoint, or what is left of one that was given up, and the blobs that no checkpoint names any more; what
-    /// can't be removed stays for the next time.
+    /// Removes a checkpoint or the remains of an abandoned one, and all blobs that no checkpoint refers to any more.
     ///
-    /// - Important: Nothing is written meanwhile: a blob whose checkpoint doesn't exist yet is nobody's.
+    /// Files that cannot be removed are left for the next call.
+    ///
+    /// - Important: Do not write concurrently, because a blob whose checkpoint is not committed yet appears
+    ///   unreferenced.
     func remove(_ number: Int64)
 
-    /// Removes what is left of attempts that a process was killed in, but for those behind the newest complete checkpoint:
-    /// their directories say which numbers were used.
+    /// Removes the remains of attempts during which a process was killed.
     ///
-    /// - Important: As of ``remove(_:)``.
+    /// Attempts after the newest complete checkpoint are kept, because their directories record which numbers were
+    /// used.
+    ///
+    /// - Important: Do not write concurrently, as with ``remove(_:)``.
     func removeLeftovers()
 }
 
 extension CheckpointStore {
-    /// Reads and decodes everything that a checkpoint names.
-    ///
-    /// - Throws: Something is damaged, or isn't there.
+    /// Reads and decodes everything that a checkpoint refers to, and throws if anything is corrupt or missing.
     package func verify(_ manifest: CheckpointManifest) throws(CheckpointError) {
         for owner in manifest.owners {
             var reader = CheckpointReader(of: owner, in: manifest, of: self)
@@ -81,25 +89,23 @@ extension CheckpointStore {
         }
     }
 
-    /// Reads a blob of a checkpoint: whether each byte is as it was written.
-    ///
-    /// - Throws: It is damaged, or isn't there.
+    /// Verifies the checksums of a blob, and throws if it is corrupt or missing.
     package func check(_ blob: CheckpointManifest.Blob, in manifest: CheckpointManifest) throws(CheckpointError) {
         try self.reader(of: blob, in: manifest).check()
     }
 }
 
-/// Checkpoints in a directory of a disk: one directory each, and the blobs that they share.
+/// A checkpoint store in a directory on disk, with one subdirectory for each checkpoint and one for shared blobs.
 ///
-/// | name                  | what it is                                                    |
-/// | --------------------- | ------------------------------------------------------------- |
-/// | `blobs/`              | pieces of state, each file called by the hash of its content  |
-/// | `checkpoint-N/`       | checkpoint N, and where it is a savepoint, its blobs          |
-/// | `checkpoint-N/manifest` | ``CheckpointManifest``, written last: N exists               |
-/// | `checkpoint-N/fingerprints` | hashes of the definitions that computed its state       |
-/// | `delivered-SINK`      | the number of the checkpoint that was delivered last to a sink |
-/// | `lineage`             | the name of this life of the job                              |
-/// | `outbox/`             | records that a checkpoint holds and that aren't delivered     |
+/// | name                        | contents                                                        |
+/// | --------------------------- | --------------------------------------------------------------- |
+/// | `blobs/`                    | pieces of state; each file is named by the hash of its content  |
+/// | `checkpoint-N/`             | checkpoint N, including its blobs if it is a savepoint          |
+/// | `checkpoint-N/manifest`     | the ``CheckpointManifest``, which is written last and commits N |
+/// | `checkpoint-N/fingerprints` | hashes of the definitions that computed the state               |
+/// | `delivered-SINK`            | the number of the last checkpoint delivered to a sink           |
+/// | `lineage`                   | the name of this incarnation of the job                         |
+/// | `outbox/`                   | checkpointed records that have not been delivered yet           |
 package struct DiskCheckpointStore: CheckpointStore {
     package let directory: String
     let disk: any Disk
@@ -116,7 +122,7 @@ package struct DiskCheckpointStore: CheckpointStore {
 
     func path(_ number: Int64) -> String { "\(self.directory)/\(Self.prefix)\(number)" }
 
-    /// Where blobs lie: those that checkpoints share, or those of a savepoint.
+    /// Returns the directory of the shared blobs, or that of a savepoint's own blobs.
     func blobDirectory(_ number: Int64, isSavepoint: Bool) -> String {
         isSavepoint ? self.path(number) : "\(self.directory)/\(Self.blobsName)"
     }
@@ -129,7 +135,7 @@ package struct DiskCheckpointStore: CheckpointStore {
     ) throws(CheckpointError) -> CheckpointManifest.Blob {
         let directory = self.blobDirectory(checkpoint, isSavepoint: isSavepoint)
         do {
-            // Its directory says that the number was used, also when it is given up.
+            // The directory records that the number was used, even if the checkpoint is abandoned.
             try self.disk.createDirectory(self.path(checkpoint))
             try self.disk.createDirectory(directory)
         } catch {
@@ -158,7 +164,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         }
     }
 
-    /// Makes a checkpoint exist whose blobs are there, durably.
+    /// Durably commits a checkpoint whose blobs have been written.
     func writeManifest(_ manifest: CheckpointManifest) throws(EnvironmentError) {
         let directory = self.path(manifest.number)
         let path = "\(directory)/\(Self.manifestName)"
@@ -171,7 +177,8 @@ package struct DiskCheckpointStore: CheckpointStore {
         }
         try result.get()
         try file.synchronize()
-        // The names of blobs must be durable before the manifest's is, and the directory's own with it.
+        // The directory entries of the blobs must be durable before that of the manifest, and so must the directory
+        // itself.
         try self.disk.synchronizeDirectory(directory)
         try self.disk.rename("\(path).new", to: path)
         try self.disk.synchronizeDirectory(directory)
@@ -179,15 +186,15 @@ package struct DiskCheckpointStore: CheckpointStore {
         try self.disk.synchronizeDirectory(self.parent)
     }
 
-    /// Makes the names of shared blobs durable before that of a manifest is.
+    /// Makes the directory entries of shared blobs durable before the manifest is written.
     private func synchronizeBlobs(_ manifest: CheckpointManifest) throws(EnvironmentError) {
         guard !manifest.isSavepoint, !manifest.ownBlobs.isEmpty else { return }
         try self.disk.synchronizeDirectory("\(self.directory)/\(Self.blobsName)")
     }
 
-    /// Gives a savepoint blobs of its own in place of those that it shares.
+    /// Gives a savepoint its own copies of the shared blobs.
     private func copyShared(_ manifest: CheckpointManifest) throws(CheckpointError) {
-        // Blobs of equal content have one name.
+        // Blobs with equal content have the same name.
         var files = Set(manifest.ownBlobs.map(\.file))
         for blob in manifest.blobs where blob.checkpoint != manifest.number && files.insert(blob.file).inserted {
             let source = "\(self.blobDirectory(blob.checkpoint, isSavepoint: false))/\(blob.file)"
@@ -216,7 +223,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         try into.synchronize()
     }
 
-    /// The directory that holds this one: its name there must be durable too.
+    /// The parent directory, in which this directory's entry must also be durable.
     private var parent: String {
         guard let slash = self.directory.lastIndex(of: "/") else { return "." }
         return slash == self.directory.startIndex ? "/" : String(self.directory[..<slash])
@@ -235,7 +242,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         return (complete, all.last ?? 0)
     }
 
-    /// The numbers of all checkpoints that were begun, whatever became of them.
+    /// Returns the numbers of all checkpoints that were started, whether or not they completed.
     func attempts() throws(CheckpointError) -> [Int64] {
         do {
             return try self.disk.list(self.directory).compactMap(Self.number).sorted()
@@ -245,7 +252,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         }
     }
 
-    /// The number in the name of a checkpoint's directory; nil where it is the name of something else.
+    /// Returns the number in the name of a checkpoint directory, or nil for any other name.
     private static func number(_ name: String) -> Int64? {
         guard name.hasPrefix(self.prefix), let number = Int64(name.dropFirst(self.prefix.count)) else { return nil }
         return number > 0 && name == "\(self.prefix)\(number)" ? number : nil
@@ -304,10 +311,10 @@ package struct DiskCheckpointStore: CheckpointStore {
         return name
     }
 
-    /// Bytes that the small files beside the checkpoints have at most.
+    /// The maximum size in bytes of the small metadata files.
     private static let lineLimit = 256
 
-    /// The first line of a small file; nil where there is none.
+    /// Returns the first line of a small file, or nil if the file does not exist.
     private func line(_ name: String) throws(CheckpointError) -> String? {
         var bytes = [UInt8](repeating: 0, count: Self.lineLimit)
         do {
@@ -323,7 +330,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         return String(decoding: bytes.prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self)
     }
 
-    /// Writes a small file so that it is there as a whole, durably.
+    /// Writes a small file atomically and durably.
     private func replace(_ name: String, by text: String) throws(CheckpointError) {
         let path = "\(self.directory)/\(name)"
         do {
@@ -345,7 +352,7 @@ package struct DiskCheckpointStore: CheckpointStore {
 
     package func remove(_ number: Int64) {
         let directory = self.path(number)
-        // First the manifest, and durably: what is half removed must not look like a checkpoint.
+        // Remove the manifest first and durably, so that a partly removed checkpoint does not appear complete.
         do {
             try self.removeManifest(in: directory)
         } catch {
@@ -353,12 +360,12 @@ package struct DiskCheckpointStore: CheckpointStore {
         }
         let names = (try? self.disk.list(directory)) ?? []
         for name in names where Self.isOwn(name) { try? self.disk.remove("\(directory)/\(name)") }
-        // Whatever else lies there is somebody else's.
+        // Keep files that this store did not write.
         if names.allSatisfy(Self.isOwn) { try? self.disk.remove(directory) }
         self.removeUnnamedBlobs()
     }
 
-    /// Whether a file among blobs, or in the directory of a checkpoint, is called as those that are written here.
+    /// Whether a file in the blob directory or a checkpoint directory has a name that this store uses.
     private static func isOwn(_ name: String) -> Bool {
         name == self.manifestName || name == self.fingerprintsName || name.hasSuffix(".blob") || name.hasSuffix(".new")
     }
@@ -371,7 +378,9 @@ package struct DiskCheckpointStore: CheckpointStore {
         for number in leftovers.sorted() { self.remove(number) }
     }
 
-    /// Removes shared blobs that no checkpoint names; none while a manifest can't be read, since nobody knows what it names.
+    /// Removes the shared blobs that no checkpoint refers to.
+    ///
+    /// It removes nothing if a manifest is unreadable, since that manifest might refer to any blob.
     private func removeUnnamedBlobs() {
         let directory = "\(self.directory)/\(Self.blobsName)"
         guard let files = try? self.disk.list(directory), let numbers = try? self.list().numbers else { return }
@@ -380,7 +389,7 @@ package struct DiskCheckpointStore: CheckpointStore {
             guard let manifest = try? self.manifest(number) else { return }
             if !manifest.isSavepoint { named.formUnion(manifest.blobs.map(\.file)) }
         }
-        // Whatever else lies there is somebody else's.
+        // Keep files that this store did not write.
         for file in files where !named.contains(file) && Self.isOwn(file) {
             try? self.disk.remove("\(directory)/\(file)")
         }
@@ -390,7 +399,7 @@ package struct DiskCheckpointStore: CheckpointStore {
         do {
             try self.disk.remove("\(directory)/\(Self.manifestName)")
         } catch {
-            // One that was given up has none.
+            // An abandoned checkpoint has no manifest.
             guard error.reason == .notFound else { throw error }
         }
         try self.disk.synchronizeDirectory(directory)

@@ -1,20 +1,23 @@
 package import ConnectorKit
 
-/// Records for a sink, one behind the other.
+/// The encoding of a sequence of records for a sink.
 ///
-/// | bytes | field of an entry                                          |
-/// | ----: | ---------------------------------------------------------- |
-/// |     4 | length of the key, LE; all ones for none                   |
-/// |     4 | length of the value, LE; all ones for a tombstone          |
-/// |     8 | timestamp in milliseconds since 1970, LE; its minimum: none |
-/// |     – | the key, then the value                                    |
+/// | bytes | field of an entry                                                     |
+/// | ----: | --------------------------------------------------------------------- |
+/// |     4 | length of the key, LE; all ones for none                              |
+/// |     4 | length of the value, LE; all ones for a tombstone                     |
+/// |     8 | timestamp in milliseconds since 1970, LE; the minimum value for none  |
+/// |     – | the key, then the value                                               |
 ///
-/// An entry with headers is preceded by ``headersMark``, the length of its ``MessageHeaders`` in 4 bytes, and these.
+/// An entry with headers is preceded by ``headersMark``, the length of its ``MessageHeaders`` in 4 bytes, and the
+/// headers.
 package enum RecordEntries {
-    /// No key has this length, so earlier versions report such an entry as cut off.
+    /// The marker of an entry with headers.
+    ///
+    /// No key has this length, so earlier versions report such an entry as truncated.
     private static let headersMark = UInt32.max - 1
 
-    /// Bytes that end inside an entry.
+    /// An error indicating that the bytes end in the middle of an entry.
     package struct Truncated: Error, Hashable, Sendable {
         package init() {}
     }
@@ -39,7 +42,7 @@ package enum RecordEntries {
         unsafe withUnsafeBytes(of: number.littleEndian) { unsafe bytes.append(contentsOf: $0) }
     }
 
-    /// Reads entries back, which may come from anywhere.
+    /// A reader that decodes entries from untrusted bytes.
     package struct Reader: Sendable {
         private let content: [UInt8]
         private var offset = 0
@@ -48,9 +51,7 @@ package enum RecordEntries {
             self.content = content
         }
 
-        /// Adds the next record to a block.
-        ///
-        /// - Returns: False at the end.
+        /// Appends the next record to a block, or returns false at the end.
         package mutating func next(into block: OutputBlock) throws(Truncated) -> Bool {
             guard self.offset < self.content.count else { return false }
             var keyCount = try self.number(UInt32.self)

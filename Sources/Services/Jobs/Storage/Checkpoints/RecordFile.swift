@@ -1,7 +1,9 @@
 package import ConnectorKit
 package import Environment
 
-/// The records that a sink's subtask wrote in one epoch, kept until they are delivered: a blob of ``RecordEntries``.
+/// A writer for the records that a sink's subtask produced in one epoch.
+///
+/// They are stored as a blob of ``RecordEntries`` until they are delivered.
 package final class RecordFileWriter {
     private let writer: BlobWriter
     private var buffer: [UInt8] = []
@@ -12,7 +14,7 @@ package final class RecordFileWriter {
         self.writer = try BlobWriter(path: path, on: disk)
     }
 
-    /// Appends records from the one numbered `first` on.
+    /// Appends the records starting at index `first`.
     package func append(_ records: OutputBlock, from first: Int) throws(CheckpointError) {
         for index in first..<records.count {
             RecordEntries.append(index, of: records, to: &self.buffer)
@@ -25,14 +27,14 @@ package final class RecordFileWriter {
         self.buffer.removeAll(keepingCapacity: true)
     }
 
-    /// Ends the file and makes it durable.
+    /// Completes the file and makes it durable.
     package func finish() throws(CheckpointError) {
         try self.flush()
         _ = try self.writer.finish()
     }
 }
 
-/// Reads the records of an epoch back, some at a time.
+/// A reader that returns the records of an epoch in blocks.
 package struct RecordFileReader {
     private let path: String
     private var entries: RecordEntries.Reader
@@ -44,7 +46,9 @@ package struct RecordFileReader {
         self.entries = RecordEntries.Reader(try CheckpointBlob.read(path, on: disk))
     }
 
-    /// Replaces the block's content by the next records, none at the end.
+    /// Replaces the block's content with the next records.
+    ///
+    /// The block is empty at the end.
     package mutating func read(into block: OutputBlock) throws(CheckpointError) {
         block.removeAll()
         do {

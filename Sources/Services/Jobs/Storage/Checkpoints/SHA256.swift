@@ -1,4 +1,4 @@
-/// The hash by which blobs are called: equal names are equal content.
+/// The hash function by which blobs are named, so that equal names imply equal content.
 ///
 /// Source: FIPS 180-4, sections 4.1.2, 5.3.3 and 6.2.
 package struct SHA256 {
@@ -28,7 +28,7 @@ package struct SHA256 {
         self.rest = Array(bytes[(offset + blockCount * Self.blockBytes)...])
     }
 
-    /// The hash of everything, in hexadecimal digits.
+    /// Returns the hash of all input as hexadecimal digits.
     package consuming func finish() -> String {
         let bitCount = self.byteCount * 8
         var padding: [UInt8] = [0x80]

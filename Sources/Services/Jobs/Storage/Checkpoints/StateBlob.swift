@@ -1,8 +1,8 @@
 internal import Environment
 
-/// Whose state it is.
+/// The operator subtask that owns a part of the state.
 package struct StateOwner: Hashable, Sendable, Comparable {
-    /// Stays the same as long as the operator means the same.
+    /// The ID of the operator, which is stable as long as the operator keeps its meaning.
     package let operatorID: String
     package let subtask: Int
 
@@ -16,13 +16,15 @@ package struct StateOwner: Hashable, Sendable, Comparable {
     }
 }
 
-/// Writes what a subtask adds to a checkpoint: chunks of its pieces, in one file that is called by what is in it.
+/// A writer for a subtask's contribution to a checkpoint.
 ///
-/// | bytes | field of a chunk                              |
-/// | ----: | --------------------------------------------- |
-/// |     4 | index of its piece, LE; not below the one before |
-/// |     8 | length, LE                                    |
-/// |     – | its content                                   |
+/// It writes the chunks of the subtask's pieces to one file, which is named by the hash of its content.
+///
+/// | bytes | field of a chunk                          |
+/// | ----: | ----------------------------------------- |
+/// |     4 | index of its piece, LE; never decreasing  |
+/// |     8 | length, LE                                |
+/// |     – | its content                               |
 package final class StateBlobWriter {
     private let writer: BlobWriter
     private let directory: String
@@ -35,7 +37,7 @@ package final class StateBlobWriter {
         self.directory = directory
         self.draft = "\(directory)/\(draft)"
         self.disk = disk
-        // What a process left that was killed isn't anybody's.
+        // Remove a draft that a killed process may have left.
         try? disk.remove(self.draft)
         self.writer = try BlobWriter(path: self.draft, on: disk)
     }
@@ -49,7 +51,7 @@ package final class StateBlobWriter {
         try self.writer.append(bytes[...])
     }
 
-    /// Ends the file, makes it durable, and gives it the name of its content.
+    /// Completes the file, makes it durable, and renames it to the hash of its content.
     func finish() throws(CheckpointError) -> (file: String, byteCount: Int64, storedByteCount: Int64) {
         let stored = try self.writer.finish()
         let name = "\(self.writer.contentHash).blob"
@@ -62,13 +64,13 @@ package final class StateBlobWriter {
     }
 }
 
-/// Reads the chunks of a blob back, in order.
+/// A reader that returns the chunks of a blob in order.
 package struct StateBlobReader {
     private let path: String
     private let expectedByteCount: Int64
     private let frames: BlobFrames
 
-    /// Content that was read and isn't handed over.
+    /// The content that has been read but not returned yet.
     private var bytes: [UInt8] = []
     private var offset = 0
 
@@ -78,9 +80,9 @@ package struct StateBlobReader {
         self.frames = try BlobFrames(path, on: disk)
     }
 
-    /// The next chunk, and the index of its piece; nil at the end.
+    /// Returns the next chunk and the index of its piece, or nil at the end.
     ///
-    /// - Throws: ``CheckpointError/damaged(_:_:)`` where a byte isn't as it was written.
+    /// Throws ``CheckpointError/damaged(_:_:)`` if the blob is corrupt.
     package mutating func next() throws(CheckpointError) -> (piece: Int, chunk: [UInt8])? {
         while true {
             if let chunk = try self.takeChunk() { return chunk }
@@ -99,9 +101,9 @@ package struct StateBlobReader {
         }
     }
 
-    /// Reads it to its end without decoding it; nothing was read before.
+    /// Verifies the whole blob without decoding it, and throws as ``next()`` does.
     ///
-    /// - Throws: As ``next()``.
+    /// Call this only on an unused reader.
     func check() throws(CheckpointError) {
         while try self.frames.skip() {}
         try self.frames.end(byteCount: self.expectedByteCount)
@@ -120,17 +122,19 @@ package struct StateBlobReader {
         return (Int(self.number(at: self.offset, size: 4)), Array(self.bytes[start..<end]))
     }
 
-    /// Little endian.
+    /// Decodes a little-endian number.
     private func number(at offset: Int, size: Int) -> UInt64 {
         self.bytes[offset..<offset + size].reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 }
 
-/// Reads the state of one owner from a checkpoint: its first piece, then the others in the order in which they were written.
+/// A reader for the state of one owner in a checkpoint.
+///
+/// It returns the first piece, then the others in the order in which they were written.
 package struct CheckpointReader {
     private struct Part {
         let blob: CheckpointManifest.Blob
-        /// The pieces that are read from it, by index.
+        /// The pieces to read from the blob, by index.
         var pieces: [Int: CheckpointManifest.Piece]
     }
 
@@ -160,9 +164,9 @@ package struct CheckpointReader {
         return try self.store.reader(of: blob, in: self.manifest)
     }
 
-    /// The next chunk, and the piece that it belongs to; nil at the end.
+    /// Returns the next chunk and its piece, or nil at the end.
     ///
-    /// - Throws: A blob is damaged, or a piece isn't in it.
+    /// Throws if a blob is corrupt or lacks a piece.
     package mutating func next() throws(CheckpointError) -> (piece: CheckpointManifest.Piece, chunk: [UInt8])? {
         while let part = self.parts.last {
             guard let next = try self.nextChunk(of: part.blob) else {
@@ -174,11 +178,10 @@ package struct CheckpointReader {
         return nil
     }
 
-    /// The next chunk of a piece whose name is needed; nil behind the last.
+    /// Returns the next chunk of a piece whose name satisfies `isNeeded`, or nil after the last one.
     ///
-    /// Blobs are opened only where such pieces are in them, and read up to the last of these.
-    ///
-    /// - Throws: As ``next()``.
+    /// A blob is opened only if it contains such pieces, and is read only up to the last of them. Throws as ``next()``
+    /// does.
     package mutating func next(
         needing isNeeded: (_ name: String) -> Bool
     ) throws(CheckpointError) -> (piece: CheckpointManifest.Piece, chunk: [UInt8])? {
@@ -211,7 +214,7 @@ package struct CheckpointReader {
         return piece
     }
 
-    /// Goes on to the next part.
+    /// Advances to the next part.
     private mutating func end(_ part: Part, _ pieces: [Int: CheckpointManifest.Piece]) throws(CheckpointError) {
         guard pieces.keys.allSatisfy({ self.found.contains($0) }) else {
             throw .damaged(part.blob.file, "a piece isn't in it that its manifest names")

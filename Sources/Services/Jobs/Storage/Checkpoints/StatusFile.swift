@@ -1,9 +1,9 @@
 package import JobsCore
 package import Environment
 
-/// The figures of a running stream in its state directory, for who asks from another process.
+/// A file in a running stream's state directory that publishes its metrics to other processes.
 ///
-/// It is there as a whole or not at all; it isn't durable, as nobody needs it after a crash.
+/// The file is replaced atomically. It is not synchronised, because it is not needed after a crash.
 package struct StatusFile {
     package static let name = "status"
 
@@ -18,7 +18,7 @@ package struct StatusFile {
     package func write(_ status: StreamStatus) throws(EnvironmentError) {
         let path = "\(self.directory)/\(Self.name)"
         try self.disk.createDirectory(self.directory)
-        // One that a crash left behind.
+        // Remove a draft that a crash may have left.
         try? self.disk.remove("\(path).new")
         let file = try self.disk.createFile("\(path).new")
         let bytes = Array(status.text.utf8)
@@ -29,7 +29,7 @@ package struct StatusFile {
         try self.disk.rename("\(path).new", to: path)
     }
 
-    /// - Returns: Nil where none was written, or something else lies there.
+    /// Returns the status, or nil if the file is missing or does not contain a status.
     package func read() throws(EnvironmentError) -> StreamStatus? {
         var bytes = [UInt8](repeating: 0, count: StreamStatus.byteLimit)
         do {

@@ -1,9 +1,9 @@
 internal import CRocksdb
 internal import Engine
 
-/// The functions of RocksDB.
+/// The dynamically loaded functions of RocksDB.
 ///
-/// The library is loaded when states first go to disk: what linking it costs every run is in
+/// The library is loaded when state is first moved to disk. For the cost that linking it would add to every run, see
 /// `docs/decisions/0013-user-state-goes-to-rocksdb.md`.
 // SAFETY: pointers to functions that are loaded once and never unloaded; they may be called from any thread.
 @safe
@@ -27,12 +27,12 @@ struct RocksLibrary: @unchecked Sendable {
     }
 }
 
-/// What RocksDB reports, as other errors of spilling are: what was attempted, what happened and what to do.
+/// A converter from RocksDB errors to spill errors, which state what was attempted, what happened and what to do.
 struct RocksFailure {
     let attempt: String
     let path: String
 
-    /// Calls a function of the library that may fail.
+    /// Calls a library function and throws the error that it reports.
     func check<Result>(
         _ library: RocksLibrary,
         _ body: (UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>) -> Result
@@ -45,7 +45,7 @@ struct RocksFailure {
     }
 
     func error(_ message: String) -> SpillError {
-        // The kinds of RocksDB's `Status`, as it writes them.
+        // Match the text forms of RocksDB's `Status` codes.
         let (reason, advice): (SpillError.Reason, String) =
             if message.contains("No space left") || message.hasPrefix("IO error: No space") {
                 (.noSpace, "free some space there, choose another disk with TMPDIR, or give the stream more --memory")

@@ -2,16 +2,16 @@ internal import CRocksdb
 internal import Engine
 internal import Environment
 
-/// A database of RocksDB.
+/// A RocksDB database.
 ///
-/// Isolation: see ``ColdTable``; the library's own calls may be made from any thread.
-// SAFETY: what isn't constant belongs to the thread that uses the table; the rest are handles that the library guards.
+/// Isolation: see ``ColdTable``. The library itself may be called from any thread.
+// SAFETY: mutable state belongs to the thread that uses the table; the rest are handles that the library synchronises.
 @safe
 final class RocksTable: ColdTable, @unchecked Sendable {
     fileprivate let library: RocksLibrary
     fileprivate let handle: OpaquePointer
 
-    /// Removed when the database is closed.
+    /// The database directory, which is removed when the database is closed.
     private let place: any ScratchDirectory
     private let batch: OpaquePointer
     private let writeOptions: OpaquePointer
@@ -56,7 +56,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
         unsafe functions.writebatch_destroy(self.batch)
         unsafe functions.writeoptions_destroy(self.writeOptions)
         unsafe functions.readoptions_destroy(self.readOptions)
-        // Compactions that are under way would be waited for.
+        // Otherwise closing would wait for running compactions.
         unsafe functions.cancel_all_background_work(self.handle, 1)
         unsafe functions.close(self.handle)
     }
@@ -129,8 +129,8 @@ final class RocksTable: ColdTable, @unchecked Sendable {
     }
 }
 
-/// A database as it was once; keeps it open.
-// SAFETY: a handle that the library guards.
+/// A point-in-time snapshot of a database, which keeps the database open.
+// SAFETY: the library synchronises access to the handle.
 @safe
 final class RocksSnapshot: ColdSnapshot, @unchecked Sendable {
     private let table: RocksTable
@@ -150,7 +150,7 @@ final class RocksSnapshot: ColdSnapshot, @unchecked Sendable {
     }
 }
 
-/// Reads a range of a database, or of a snapshot of it.
+/// A cursor over a key range of a database or snapshot.
 @safe
 final class RocksCursor: ColdCursor {
     private let table: RocksTable
@@ -158,13 +158,13 @@ final class RocksCursor: ColdCursor {
     private let options: OpaquePointer
     private let iterator: OpaquePointer
 
-    /// The end of the range, which the library refers to.
+    /// The upper bound of the range, to which the library keeps a pointer.
     private let end: UnsafeMutableBufferPointer<CChar>
     private(set) var isAtEnd = false
     private(set) var key: Bytes
     private(set) var value: Bytes
 
-    /// What is read at once where much is read.
+    /// The read-ahead size for long scans.
     private static let readAheadBytes = 512 << 10
 
     init(_ table: RocksTable, _ snapshot: RocksSnapshot?, _ range: ColdRange) throws(SpillError) {
@@ -227,7 +227,7 @@ final class RocksCursor: ColdCursor {
 }
 
 extension Bytes {
-    /// The bytes as C calls them.
+    /// The bytes as a C character pointer.
     fileprivate var characters: UnsafePointer<CChar> {
         unsafe UnsafeRawPointer(self.start).assumingMemoryBound(to: CChar.self)
     }
@@ -236,7 +236,7 @@ extension Bytes {
         unsafe self.init(start: UnsafeRawPointer(characters).assumingMemoryBound(to: UInt8.self), count: count)
     }
 
-    /// No bytes, at an address that is never read.
+    /// An empty value, at an address that is never read.
     fileprivate static var nothing: Bytes {
         unsafe Bytes(start: UnsafePointer(bitPattern: 16).unsafelyUnwrapped, count: 0)
     }

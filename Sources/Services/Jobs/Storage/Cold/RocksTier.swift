@@ -2,15 +2,15 @@ package import Engine
 package import Environment
 private import Synchronization
 
-/// Puts the states of keys into RocksDB, one database for each table, in a scratch directory.
+/// A cold tier that stores keyed state in RocksDB, with one database per table in a scratch directory.
 ///
-/// Nothing is synced and nothing is logged: the databases are scratch, and what is to survive is in checkpoints.
+/// Writes are neither synchronised nor logged, because the databases are temporary and checkpoints provide durability.
 package final class RocksTier: ColdTier {
     private let scratch: any ScratchSpace
     private let directory: String
     private let library = Mutex<RocksLibrary?>(nil)
 
-    /// `directory`: Where databases are made, each in a directory of its own.
+    /// Creates a tier that puts each database in its own subdirectory of `directory`.
     package init(scratch: any ScratchSpace, directory: String) {
         self.scratch = scratch
         self.directory = directory
@@ -36,27 +36,30 @@ package final class RocksTier: ColdTier {
     }
 }
 
-/// How a database is set up: within its memory, for values that are small, read singly and written in batches.
+/// The options of a database, tuned for a memory limit and for small values that are read individually and written in
+/// batches.
 struct RocksOptions {
     let memoryBytes: Int
 
-    /// Two of these may be full at once, one being written while the other fills.
+    /// The size of a write buffer.
+    ///
+    /// Two may be full at the same time, as one is flushed while the other fills.
     private var writeBufferBytes: Int { max(self.memoryBytes / 4, 256 << 10) }
 
     private var cacheBytes: Int { max(self.memoryBytes / 2, 1 << 20) }
 
-    /// Files that are open at once.
+    /// The maximum number of open files.
     private static let openFileLimit = 256
 
-    /// In the notation of `GetOptionsFromString`.
+    /// The options in the syntax of `GetOptionsFromString`.
     var text: String {
         let table = [
             "block_cache=\(self.cacheBytes)", "block_size=4096", "format_version=5",
-            // Filters and indexes of all files may be larger than the cache: parts of them take turns in it.
+            // The filters and indexes of all files may exceed the cache, so they are partitioned and cached in parts.
             "filter_policy=bloomfilter:10:false", "index_type=kTwoLevelIndexSearch", "partition_filters=true",
             "metadata_block_size=4096", "cache_index_and_filter_blocks=true",
             "cache_index_and_filter_blocks_with_high_priority=true",
-            // A block is searched for one key more often than it is read through.
+            // Point lookups in a block are more frequent than scans.
             "data_block_index_type=kDataBlockBinaryAndHash", "data_block_hash_table_util_ratio=0.75",
         ]
         let options = [

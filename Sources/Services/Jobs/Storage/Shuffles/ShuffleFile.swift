@@ -3,15 +3,15 @@ package import Engine
 package import Environment
 package import WireFormat
 
-/// What a map made for the subtasks behind a shuffle, one channel for each of them.
+/// A file with the output of a map, with one channel for each downstream subtask.
 ///
 /// | bytes | part                                                                                    |
 /// | ----: | --------------------------------------------------------------------------------------- |
-/// |     – | the rows of each batch: as they are, or as a zstd frame with its own checksum           |
-/// |     – | the index: the label, then channel, form, counts, place and CRC-32 of each              |
+/// |     – | the rows of each batch, uncompressed or as a zstd frame with its own checksum           |
+/// |     – | the index: the label, then the channel, form, counts, offset and CRC-32 of each batch   |
 /// |    24 | the trailer: magic "WSHUFFL1", the length of the index, its CRC-32, and four zero bytes |
 ///
-/// Numbers are little-endian. The index is written last: a file without its end is none.
+/// Numbers are little-endian. The index is written last, so a file without a trailer is invalid.
 package struct ShuffleFile: Sendable {
     /// The rows of one batch.
     package struct Block: Hashable, Sendable {
@@ -22,11 +22,11 @@ package struct ShuffleFile: Sendable {
         let offset: Int64
         let storedBytes: Int
 
-        /// Of rows that are stored as they are; nil where they are compressed.
+        /// The checksum of uncompressed rows, or nil if the rows are compressed.
         let checksum: UInt32?
     }
 
-    /// What whoever wrote the file says about it.
+    /// The label that the writer attached to the file.
     package let label: [UInt8]
     private let path: String
     private let disk: any Disk
@@ -35,9 +35,9 @@ package struct ShuffleFile: Sendable {
     private static let magic = UInt64(0x314C_4646_5548_5357)
     private static let trailerBytes = 24
 
-    /// Reads what is where.
+    /// Reads the index of a file.
     ///
-    /// - Throws: `.corrupt` where that isn't what was written.
+    /// Throws `.corrupt` if the index is invalid.
     package init(disk: any Disk, path: String) throws(SpillError) {
         self.disk = disk
         self.path = path
@@ -58,7 +58,7 @@ package struct ShuffleFile: Sendable {
         }
     }
 
-    /// Empty where the file doesn't end as it should.
+    /// Returns the index, or an empty array if the trailer or checksum is invalid.
     private static func readIndex(of file: any DiskFile) throws(EnvironmentError) -> [UInt8] {
         let size = try file.size
         var trailer = MessageReader(try self.read(self.trailerBytes, of: file, at: size - Int64(self.trailerBytes)))
@@ -103,7 +103,7 @@ package struct ShuffleFile: Sendable {
         return writer.bytes
     }
 
-    /// What there is for a channel, in the order in which it was written.
+    /// Returns the blocks of a channel in the order in which they were written.
     package func blocks(of channel: Int) -> [Block] { self.blocks[channel] ?? [] }
 
     package func open() throws(SpillError) -> any DiskFile {
@@ -143,7 +143,7 @@ extension ShuffleFile.Block {
     }
 }
 
-/// Reads batches of shuffle files back, on one thread.
+/// A single-threaded reader for the batches in shuffle files.
 @safe
 package final class ShuffleFileReader {
     private var decompressor: ZstdBlockDecompressor
@@ -163,7 +163,7 @@ package final class ShuffleFileReader {
 
     /// Reads one batch of an open file.
     ///
-    /// - Throws: `.corrupt` where it isn't what was written.
+    /// Throws `.corrupt` if the batch is damaged.
     package func read(_ block: ShuffleFile.Block, of file: any DiskFile) throws(SpillError) -> RecordBatch {
         let batch = RecordBatch(form: block.form, capacity: max(block.contentBytes, RecordBatch.headerBytes))
         let content = unsafe UnsafeMutableRawBufferPointer(start: batch.base, count: block.contentBytes)

@@ -3,10 +3,10 @@ package import Engine
 package import Environment
 package import WireFormat
 
-/// Writes batches for many channels to one file, so that those for the same channel lie together.
+/// A writer that stores batches for many channels in one file, grouping those of the same channel.
 ///
 /// ## Order of calls
-/// `append` as often as needed, then `finish` once. The file of a writer that goes away before is removed.
+/// Call `append` any number of times, then `finish` once. If the writer is released before that, its file is removed.
 @safe
 package final class ShuffleFileWriter {
     private struct Waiting {
@@ -22,22 +22,23 @@ package final class ShuffleFileWriter {
     private let bufferBytes: Int
     private let waitsForSpace: () -> Bool
 
-    /// Nil where rows are written as they are.
+    /// The compressor, or nil if rows are written uncompressed.
     private var compressor: ZstdBlockCompressor?
     private var blocks: [ShuffleFile.Block] = []
     private var offset: Int64 = 0
     private var frame = unsafe UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var isFinished = false
 
-    /// Begins a file, which must not exist yet.
+    /// Creates a file, which must not exist yet.
     ///
     /// - Parameters:
-    ///   - disk: Where it is.
-    ///   - path: What it is called until it is finished.
-    ///   - bufferBytes: What waits in memory until it is written in the order of its channels; a batch that is larger goes alone.
-    ///   - compresses: Whether the disk is to be spared rather than the processor.
-    ///   - waitsForSpace: Called when the disk is full: waits for a while, and says whether to try again.
-    /// - Throws: The file can't be created.
+    ///   - disk: The disk that holds the file.
+    ///   - path: The temporary path of the file until it is finished.
+    ///   - bufferBytes: The bytes to buffer before batches are written in channel order. A larger batch is written
+    ///     immediately.
+    ///   - compresses: Whether to spend processor time to save disk space.
+    ///   - waitsForSpace: Called when the disk is full. It waits for a while and returns whether to retry.
+    /// - Throws: An error if the file cannot be created.
     package init(
         disk: any Disk,
         path: String,
@@ -62,7 +63,7 @@ package final class ShuffleFileWriter {
         if !self.isFinished { try? self.disk.remove(self.path) }
     }
 
-    /// Takes a batch, which is the writer's from now on.
+    /// Appends a batch and takes ownership of it.
     package func append(_ batch: RecordBatch, to channel: Int) throws(SpillError) {
         self.waiting.append(Waiting(channel: channel, batch: batch))
         self.waitingBytes += batch.count
@@ -70,7 +71,7 @@ package final class ShuffleFileWriter {
     }
 
     private func write() throws(SpillError) {
-        // The order within a channel stays.
+        // The order within a channel is preserved.
         let order = self.waiting.indices.sorted { left, right in
             (self.waiting[left].channel, left) < (self.waiting[right].channel, right)
         }
@@ -102,7 +103,7 @@ package final class ShuffleFileWriter {
         )
     }
 
-    /// - Returns: The length of the frame; nil where rows are written as they are.
+    /// Compresses rows and returns the length of the frame, or nil if compression is off.
     private func compress(_ rows: UnsafeRawBufferPointer) throws(SpillError) -> Int? {
         let bound = ZstdBlockCompressor.bound(rows.count)
         if self.compressor != nil, unsafe self.frame.count < bound {
@@ -117,7 +118,7 @@ package final class ShuffleFileWriter {
     }
 
     private func append(_ bytes: UnsafeRawBufferPointer) throws(SpillError) {
-        // At its place: of what didn't fit some may be there.
+        // Write at an explicit offset, because a failed attempt may have written part of the data.
         try Self.retry(self.waitsForSpace) { () throws(EnvironmentError) in
             try unsafe self.file.write(bytes, at: self.offset)
         }
@@ -137,9 +138,9 @@ package final class ShuffleFileWriter {
         }
     }
 
-    /// Completes the file, which is called `path` then.
+    /// Completes the file and renames it to `path`.
     ///
-    /// `label` is what ``ShuffleFile/label`` gives back.
+    /// Readers get `label` from ``ShuffleFile/label``.
     package func finish(label: [UInt8], as path: String) throws(SpillError) {
         try self.write()
         let index = ShuffleFile.index(self.blocks, label: label)

@@ -3,10 +3,10 @@ internal import CoreTypes
 internal import Engine
 internal import Synchronization
 
-/// Files of CSV that several subtasks read at once.
+/// A source of CSV files that several subtasks read in parallel.
 ///
-/// A file is cut anywhere. A part begins with the first record that begins in it: since quotes may hold line ends, that is
-/// found by looking through everything before it for quotes, once for all parts.
+/// A file may be split at any byte. A part starts with the first record that starts within it. Since quoted fields may
+/// contain line breaks, that record is found by scanning all preceding bytes for quotes, once for all parts.
 struct DividedTables: Source {
     private let source: any Source
     private let starts: RecordStarts
@@ -32,14 +32,14 @@ struct DividedTables: Source {
     }
 }
 
-/// Delivers the beginning of a file, which says how it is written, and then the records of one part.
+/// A reader that returns the start of a file, which determines its format, and then the records of one part.
 private final class TablePartReader: SourceReader {
     private let source: any Source
     private let split: Split
     private let starts: RecordStarts
     private var reader: (any SourceReader)?
 
-    /// Where the records end; nil until the part's end is reached.
+    /// The offset at which the part's records end, or nil until the end of the part is reached.
     private var end: Int64?
     private var hasHead = false
 
@@ -69,7 +69,7 @@ private final class TablePartReader: SourceReader {
         return block.count > 0 ? .block : self.finish(block)
     }
 
-    /// Where the records begin; nil where none does.
+    /// Returns the offset of the part's first record, or nil if no record starts in it.
     private func open() throws(ConnectorError) -> Int64? {
         guard self.split.start > 0 else { return 0 }
         let start = try self.starts.first(atOrBehind: self.split.start, in: self.split.resource)
@@ -80,7 +80,7 @@ private final class TablePartReader: SourceReader {
         let reader = try self.source.makeReader(for: self.split.beginning(at: 0), framing: .stream)
         defer { reader.close() }
         let answer = try reader.poll(into: block)
-        // Counted with the part that has it.
+        // These bytes are counted by the part that contains them.
         block.consumedBytes = 0
         return answer
     }
@@ -96,15 +96,15 @@ private final class TablePartReader: SourceReader {
     }
 }
 
-/// Where records begin in the files of one job, as far as somebody asked.
+/// A cache of record boundaries in the files of one job, computed on demand.
 ///
-/// Isolation: a lock that is held while a file is looked through, since whoever else asks needs what is found.
+/// Isolation: a lock is held while a file is scanned, since other callers need the result too.
 private final class RecordStarts: Sendable {
     private struct Table {
         let beginning: TableParts.Beginning
-        /// In ascending order.
+        /// The known record offsets, in ascending order.
         var starts: [Int64]
-        /// By where the file was cut.
+        /// The first record offset at or after each split point.
         var found: [Int64: Int64] = [:]
     }
 
@@ -119,7 +119,7 @@ private final class RecordStarts: Sendable {
         self.parts = parts
     }
 
-    /// The first place at `edge` or behind it where a record begins; `Int64.max` where none does.
+    /// Returns the offset of the first record that starts at or after `edge`, or `Int64.max` if there is none.
     func first(atOrBehind edge: Int64, in resource: String) throws(ConnectorError) -> Int64 {
         try self.tables.withLock { tables throws(ConnectorError) in
             var table: Table
@@ -144,7 +144,7 @@ private final class RecordStarts: Sendable {
     }
 
     private func find(_ edge: Int64, in resource: String, _ table: Table) throws(ConnectorError) -> Int64 {
-        // Where the names don't end in the first block, the first part has everything.
+        // If the header line does not end in the first block, the first part gets the whole file.
         guard let first = table.beginning.firstRecord else { return .max }
         guard let before = table.starts.last(where: { $0 <= edge }) else { return first }
         if before == edge { return edge }

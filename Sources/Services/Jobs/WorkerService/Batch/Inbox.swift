@@ -3,37 +3,42 @@ internal import Platform
 internal import Synchronization
 internal import WireFormat
 
-/// Where batches for one subtask of the next stage go, whatever process it is in.
+/// The destination of the batches for one subtask of the next stage, which may be in any process.
 ///
 /// Isolation: any thread.
 protocol BatchTarget: AnyObject, Sendable {
-    /// - Returns: False when there is no room, or never will be: see ``failure``. `producer` is rung when that changes.
+    /// Offers a batch, and returns false if the target is full or has failed (see ``failure``).
+    ///
+    /// `producer` is signalled when that changes.
     func offer(_ batch: RecordBatch, producer: Wakeup) -> Bool
 
-    /// One producer has nothing more.
+    /// Reports that one producer has no more batches.
     func close()
 
-    /// Why the way there is broken; nil as long as it isn't.
+    /// The reason why the channel to the target failed, or nil if it has not.
     var failure: JobFailure? { get }
 }
 
-/// Where a batch came from, if that wants to know when it was taken.
+/// The sender of a batch, which is notified when the batch is consumed.
 protocol BatchOrigin: AnyObject, Sendable {
     func batchWasTaken(byteCount: Int)
 }
 
-/// The bounded queue of batches before one subtask.
+/// The bounded input queue of batches for one subtask.
 ///
-/// A full inbox refuses: its producer keeps the batch, does other work and is woken when there is room again. What comes from
-/// another process isn't refused: it was sent within a window that is given back as batches are taken.
+/// A full inbox rejects a batch. Its producer keeps the batch, does other work, and is woken when there is space again.
+/// Batches from other processes are never rejected, because they are sent within a window that is replenished as
+/// batches are consumed.
 ///
 /// Isolation: any number of producers, one consumer.
 final class Inbox: BatchTarget {
     private struct State {
-        // SAFETY of sending: a batch is referred to by its producer or by this queue or by the consumer, one at a time.
+        // SAFETY of sending: only one of the producer, this queue and the consumer refers to a batch at a time.
         var batches: [Batch?] = []
         var head = 0
-        /// Batches that were offered, and their bytes: those from elsewhere have bounds of their own.
+        /// The number and size of the locally offered batches.
+        ///
+        /// Batches from other processes have their own limits.
         var offeredCount = 0
         var bytes = 0
         var openProducers: Int
@@ -41,8 +46,8 @@ final class Inbox: BatchTarget {
         var waiting: [Wakeup] = []
     }
 
-    // SAFETY: a batch has one owner at a time, as ``RecordBatch`` demands.
-    /// Makes a batch something that a queue may hand over between threads.
+    // SAFETY: a batch has one owner at a time, as ``RecordBatch`` requires.
+    /// A box that allows the queue to pass a batch between threads.
     struct Batch: @unchecked Sendable {
         let batch: RecordBatch
         var origin: (any BatchOrigin)?
@@ -51,10 +56,12 @@ final class Inbox: BatchTarget {
     private let state: Mutex<State>
     private let consumer: Wakeup
 
-    /// Batches that wait at most.
+    /// The maximum number of queued batches.
     let countLimit: Int
 
-    /// Bytes that wait at most, but for one batch: a large record's may have more alone.
+    /// The maximum number of queued bytes.
+    ///
+    /// A single batch with a large record may exceed it.
     let bytesLimit: Int
 
     init(producerCount: Int, countLimit: Int, bytesLimit: Int, consumer: Wakeup) {
@@ -64,7 +71,9 @@ final class Inbox: BatchTarget {
         self.consumer = consumer
     }
 
-    /// - Returns: False when the inbox is full; `producer` is rung when that changes.
+    /// Offers a batch, and returns false if the inbox is full.
+    ///
+    /// `producer` is signalled when there is space again.
     func offer(_ batch: RecordBatch, producer: Wakeup) -> Bool {
         let item = Batch(batch: batch)
         let isTaken = self.state.withLock { state in
@@ -82,14 +91,14 @@ final class Inbox: BatchTarget {
         return isTaken
     }
 
-    /// Takes a batch that came within the window of its origin.
+    /// Enqueues a batch that arrived within its sender's window.
     func deliver(_ batch: RecordBatch, from origin: any BatchOrigin) {
         let item = Batch(batch: batch, origin: origin)
         self.state.withLock { $0.batches.append(item) }
         self.consumer.signal()
     }
 
-    /// What is still to come won't.
+    /// Records that the remaining input will never arrive.
     func fail(_ failure: JobFailure) {
         self.state.withLock { state in
             if state.failure == nil { state.failure = failure }
@@ -99,13 +108,13 @@ final class Inbox: BatchTarget {
 
     var failure: JobFailure? { self.state.withLock { $0.failure } }
 
-    /// One producer has nothing more.
+    /// Reports that one producer has no more batches.
     func close() {
         self.state.withLock { $0.openProducers -= 1 }
         self.consumer.signal()
     }
 
-    /// The oldest batch, or nil when there is none just now.
+    /// Removes and returns the oldest batch, or returns nil if the queue is empty.
     func take() -> RecordBatch? {
         let (item, waiting) = self.state.withLock { state -> (Batch?, [Wakeup]) in
             guard state.head < state.batches.count, let item = state.batches[state.head] else { return (nil, []) }
@@ -127,7 +136,7 @@ final class Inbox: BatchTarget {
         return item?.batch
     }
 
-    /// Whether every producer has closed and everything was taken.
+    /// Whether every producer has closed and every batch has been consumed.
     var isExhausted: Bool {
         self.state.withLock { $0.openProducers == 0 && $0.head == $0.batches.count }
     }

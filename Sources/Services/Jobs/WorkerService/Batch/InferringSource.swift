@@ -5,15 +5,15 @@ internal import Synchronization
 
 /// A source of CSV files with `:types 'infer`, which gives all of its splits the same column types.
 ///
-/// The process that coordinates a batch job reads the files ahead and sends the evidence to its workers. Every other
-/// reader does that itself when it first asks for the place of a split.
+/// The process that coordinates a batch job scans the files in advance and sends the evidence to its workers. Any other
+/// reader scans them itself when it first asks for the location of a split.
 ///
-/// Isolation: any thread; a lock is held while the files are read ahead, because every reader needs the result.
+/// Isolation: any thread. A lock is held during the scan, because every reader needs the result.
 package final class InferringSource: Source {
     private struct State {
         var isInferred = false
 
-        /// Nil if each resource has to show its own types.
+        /// The evidence for the column types, or nil if the types are inferred separately for each resource.
         var evidence: TableEvidence?
         var schema: TableSchema?
 
@@ -77,7 +77,7 @@ package final class InferringSource: Source {
     package func place(of split: Split) -> SplitPlace? {
         guard var place = self.source.place(of: split) else { return nil }
         let schema = self.state.withLock { state in
-            // A failure is repeated, and reported, when the split is opened.
+            // A failure recurs, and is reported, when the split is opened.
             try? self.inferOnDemand(&state)
             return state.schema
         }
@@ -85,7 +85,9 @@ package final class InferringSource: Source {
         return place
     }
 
-    /// Reads the splits ahead; `note` receives a warning if that is not possible.
+    /// Scans the splits to infer the types.
+    ///
+    /// `note` receives a warning if that is not possible.
     package func infer(
         _ splits: [Split],
         isCancelled: @escaping @Sendable () -> Bool,
@@ -96,7 +98,7 @@ package final class InferringSource: Source {
         }
     }
 
-    /// The evidence, once the files have been read ahead.
+    /// The evidence for the column types, once the files have been scanned.
     var evidence: TableEvidence? { self.state.withLock { $0.evidence } }
 
     /// Uses evidence that was collected elsewhere.
@@ -152,7 +154,7 @@ package final class InferringSource: Source {
     }
 }
 
-/// Delivers the first block of a pipe again after it has been inspected.
+/// A reader that returns the first block of a pipe again after it has been inspected.
 ///
 /// SAFETY: it is handed from the thread that inspected the pipe to the one that reads it, under the lock of the source.
 private final class ReplayingReader: SourceReader, @unchecked Sendable {

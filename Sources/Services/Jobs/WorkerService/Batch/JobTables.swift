@@ -3,19 +3,23 @@ internal import Engine
 internal import JobPlan
 internal import Synchronization
 
-/// The tables that functions of a batch job look up: read when the first subtask of a process needs them, and once.
+/// The lookup tables of a batch job.
+///
+/// They are loaded once per process, when the first subtask needs them.
 package final class JobTables: Sendable {
     private let tables: [TableSource]
     private let bytesLimit: Int64
     private let outcome = Mutex<Result<[LookupTable], ConnectorError>?>(nil)
 
-    /// `bytesLimit`: What all of them may take together that don't say.
+    /// Creates the tables.
+    ///
+    /// `bytesLimit` is the total memory for those that have no limit of their own.
     package init(_ tables: [TableSource], bytesLimit: Int64) {
         self.tables = tables
         self.bytesLimit = bytesLimit
     }
 
-    /// Waits for whoever reads them.
+    /// Returns the tables, loading them or waiting for the thread that is loading them.
     func read() throws(ConnectorError) -> [LookupTable] {
         try self.outcome.withLock { outcome in
             let known = outcome ?? self.readNow()

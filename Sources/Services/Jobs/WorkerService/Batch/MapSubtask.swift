@@ -4,7 +4,8 @@ internal import CoreTypes
 internal import Engine
 internal import Platform
 
-/// Reads splits, runs the map over their blocks, and hands batches on, or stores them where the shuffle is stored.
+/// A subtask that reads splits, runs the map over their blocks, and sends the batches downstream or, with a stored
+/// shuffle, stores them.
 ///
 /// Isolation: one worker thread.
 final class MapSubtask: Subtask {
@@ -14,7 +15,7 @@ final class MapSubtask: Subtask {
     private let framing: Framing
     private let targets: [any BatchTarget]
 
-    /// Where batches go that have no targets yet.
+    /// The store for batches if the shuffle is stored, in which case there are no targets yet.
     private let store: OutputStore?
     private var writer: OutputWriter?
     private let mailbox: Mailbox
@@ -32,7 +33,9 @@ final class MapSubtask: Subtask {
     private var hasOpenBlock = false
     private var counted = MapFigures()
 
-    /// Splits that were finished since the last output was stored, and what was done until then.
+    /// The splits finished since the last output was stored.
+    ///
+    /// `storedFigures` holds the metrics as of that output.
     private var readSplits: [SplitID] = []
     private var storedFigures = WorkFigures()
     private var isStoring = false
@@ -76,7 +79,7 @@ final class MapSubtask: Subtask {
             if self.reader != nil { return try self.readBlock() }
             return try self.openNextSplit()
         } catch .cancelled {
-            // The thread looks next, and cancels all its subtasks.
+            // The thread checks for cancellation next, and cancels all of its subtasks.
             return .progressed
         } catch {
             self.cancel()
@@ -156,7 +159,7 @@ final class MapSubtask: Subtask {
         return try self.stepBlock()
     }
 
-    /// Goes on with the block that was read last.
+    /// Continues processing the current block.
     private func stepBlock() throws(EngineError) -> SubtaskStep {
         self.hasOpenBlock = try self.stage.step()
         self.outbox += self.stage.takeReady()
@@ -179,7 +182,9 @@ final class MapSubtask: Subtask {
         self.counted = figures
     }
 
-    /// - Returns: False when a batch didn't fit: the wakeup is signalled when it may.
+    /// Sends the pending batches.
+    ///
+    /// Returns false if a target is full, in which case the wakeup is signalled when it has space.
     private func sendOutbox() throws(EngineError) -> Bool {
         guard self.store == nil else {
             try self.writeOutbox()
@@ -211,7 +216,7 @@ final class MapSubtask: Subtask {
         return writer
     }
 
-    /// Completes an output of the splits that were read since the last one.
+    /// Completes an output for the splits that were read since the previous output.
     private func storeOutput() throws(EngineError) -> SubtaskStep {
         try self.stage.flush()
         self.outbox += self.stage.takeReady()
@@ -238,7 +243,7 @@ final class MapSubtask: Subtask {
         return .progressed
     }
 
-    /// Waits, unless the batch that is next will never be taken.
+    /// Waits for space, or fails if the target of the next batch has failed.
     private func waitForRoom() -> SubtaskStep {
         guard let next = self.outbox.first, let failure = self.targets[next.destination].failure else {
             return .waiting
@@ -278,12 +283,12 @@ final class MapSubtask: Subtask {
     }
 }
 
-/// What every subtask is connected to.
+/// The connections that every subtask has to its worker.
 struct SubtaskWiring {
     let mailbox: Mailbox
     let wakeup: Wakeup
     let report: any WorkerReport
     let counters: WorkerCounters
-    /// Whether all subtasks are to give up.
+    /// A function that returns whether all subtasks must abort.
     let isCancelled: @Sendable () -> Bool
 }

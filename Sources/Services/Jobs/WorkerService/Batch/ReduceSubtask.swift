@@ -4,7 +4,7 @@ internal import Engine
 internal import Platform
 internal import WireFormat
 
-/// Merges what arrives through its inbox, then reduces it.
+/// A subtask that merges the batches from its inbox and then reduces them.
 ///
 /// Isolation: one worker thread.
 final class ReduceSubtask: Subtask {
@@ -22,7 +22,7 @@ final class ReduceSubtask: Subtask {
     private var hasStarted = false
     private var counted = (keys: 0, pairs: 0, spilled: Int64(0), runs: 0, rejected: 0)
 
-    /// Batches merged before the thread looks at its other subtasks again.
+    /// The number of batches to merge before yielding to the thread's other subtasks.
     private static let batchesPerStep = 8
 
     init(attempt: SubtaskAttempt, stage: consuming ReduceStage, inbox: Inbox, wiring: SubtaskWiring) {
@@ -46,7 +46,7 @@ final class ReduceSubtask: Subtask {
             case .reducing: return try self.reduce()
             }
         } catch .cancelled {
-            // The thread looks next, and cancels all its subtasks.
+            // The thread checks for cancellation next, and cancels all of its subtasks.
             return .progressed
         } catch {
             self.cancel()

@@ -1,21 +1,23 @@
-/// The subtasks of a run whose owner steps them, instead of threads.
+/// The subtasks of a run that the caller steps itself instead of running them on threads.
 ///
 /// Isolation: one thread.
 final class SteppedSubtasks {
     private var steps: [() -> SubtaskStep]
     private let threads: SubtaskThreads
 
-    /// `threads` are never started: they only say whether subtasks have begun and ended.
+    /// Creates the set.
+    ///
+    /// `threads` are never started and only report whether the subtasks have started and ended.
     init(_ steps: [() -> SubtaskStep], insteadOf threads: SubtaskThreads) {
         self.steps = steps
         self.threads = threads
         threads.noteStepping(isOver: steps.isEmpty)
     }
 
-    /// How many haven't ended.
+    /// The number of subtasks that have not ended.
     var count: Int { self.steps.count }
 
-    /// Has one of them do a little.
+    /// Runs one step of the subtask at `index`.
     func step(_ index: Int) {
         guard self.steps[index]() == .ended else { return }
         self.steps.remove(at: index)

@@ -2,25 +2,25 @@ internal import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// What a thread of a worker works on.
+/// A unit of work that a worker thread runs in steps.
 protocol Subtask: AnyObject {
-    /// Does a little: a block, some batches, some groups.
+    /// Performs a small amount of work, such as one block, a few batches or a few groups.
     func step() -> SubtaskStep
 
-    /// Gives up: nothing may remain of what it wrote.
+    /// Aborts the subtask and removes everything that it has written.
     func cancel()
 }
 
 enum SubtaskStep {
-    /// There may be more to do at once.
+    /// More work may be available immediately.
     case progressed
-    /// Nothing to do until the thread's wakeup is signalled.
+    /// There is no work until the thread's wakeup is signalled.
     case waiting
-    /// Finished or failed, and reported.
+    /// The subtask has finished or failed, and has reported that.
     case ended
 }
 
-/// Messages for one subtask, in the order they came.
+/// A FIFO queue of messages for one subtask.
 final class Mailbox: Sendable {
     private let messages = Mutex<[SubtaskMessage]>([])
     private let isStopped = Atomic<Bool>(false)
@@ -35,7 +35,7 @@ final class Mailbox: Sendable {
         self.wakeup.signal()
     }
 
-    /// Makes the subtask give up at its next step.
+    /// Makes the subtask abort at its next step.
     func cancel() {
         self.isStopped.store(true, ordering: .releasing)
         self.wakeup.signal()

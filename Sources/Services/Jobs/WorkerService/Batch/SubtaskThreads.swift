@@ -2,11 +2,12 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// Pinned threads that run subtasks, each thread its share in turn: one that waits is asked again when its thread's wakeup
-/// is signalled.
+/// A set of pinned threads, each of which steps its subtasks in turn.
+///
+/// A waiting subtask is stepped again when its thread's wakeup is signalled.
 ///
 /// ## Order of calls
-/// `start` once, then `join` once; `cancelAll` from any thread meanwhile.
+/// Call `start` once, then `join` once. `cancelAll` may be called from any thread in between.
 final class SubtaskThreads: Sendable {
     let wakeups: [Wakeup]
     private let name: String
@@ -16,7 +17,9 @@ final class SubtaskThreads: Sendable {
     private let runningCount: Atomic<Int>
     private let threads = Mutex<PinnedThreads?>(nil)
 
-    /// `isPinned`: Whether each has a processor of its own; processes that share a machine leave that to the kernel.
+    /// Creates the set.
+    ///
+    /// `isPinned` gives each thread its own processor; processes that share a machine leave scheduling to the kernel.
     init(count: Int, name: String, isPinned: Bool = true) {
         precondition(count >= 1, "a worker has a thread")
         self.wakeups = (0..<count).map { _ in Wakeup() }
@@ -25,13 +28,13 @@ final class SubtaskThreads: Sendable {
         self.isPinned = isPinned
     }
 
-    /// Makes every subtask give up at its next step.
+    /// Makes every subtask abort at its next step.
     func cancelAll() {
         self.isCancelled.store(true, ordering: .releasing)
         for wakeup in self.wakeups { wakeup.signal() }
     }
 
-    /// Whether every subtask is to give up: for work that takes long within a step.
+    /// A function that returns whether every subtask must abort, for long-running work within a step.
     var isCancelledNow: @Sendable () -> Bool { { self.isCancelled.load(ordering: .relaxed) } }
 
     /// Whether the threads were started.
@@ -40,7 +43,7 @@ final class SubtaskThreads: Sendable {
     /// Whether every thread was started and has nothing left to do.
     var isOver: Bool { self.runningCount.load(ordering: .acquiring) == 0 }
 
-    /// Somebody steps the subtasks instead of the threads, and has begun, or come to the end of all.
+    /// Records that the caller has started stepping the subtasks itself, and whether all of them have ended.
     func noteStepping(isOver: Bool) {
         self.isStarted.store(true, ordering: .releasing)
         if isOver { self.runningCount.store(0, ordering: .releasing) }
@@ -63,11 +66,13 @@ final class SubtaskThreads: Sendable {
 
     /// Waits until every thread has ended.
     func join() {
-        // Held while waiting: nobody but the one who started the threads asks for them.
+        // The lock can be held while waiting, because only the caller that started the threads takes it.
         self.threads.withLock { $0.take()?.join() }
     }
 
-    /// Steps the subtasks of a thread until all have ended, or all are told to give up: `cancel` is then called with each.
+    /// Steps the subtasks of a thread until all have ended.
+    ///
+    /// On cancellation, calls `cancel` with each remaining subtask.
     func run<Member>(
         _ members: [Member],
         thread: Int,

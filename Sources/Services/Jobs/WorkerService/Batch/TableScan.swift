@@ -4,7 +4,7 @@ internal import Platform
 internal import Synchronization
 package import WireFormat
 
-/// Reads splits of CSV files on several threads, and collects the evidence for the types of their columns.
+/// A scan that reads splits of CSV files on several threads and collects evidence for the types of their columns.
 package struct TableScan: Sendable {
     private final class Progress: Sendable {
         let next = Atomic<Int>(0)
@@ -35,7 +35,7 @@ package struct TableScan: Sendable {
         ConnectorError(.external, retry: .never, "the job was cancelled while its types were being inferred")
     }
 
-    /// Reads the splits to their ends, and throws if one can't be read or the scan is cancelled.
+    /// Reads the splits completely, and throws if one cannot be read or the scan is cancelled.
     package func evidence(of splits: [Split]) throws(ConnectorError) -> TableEvidence {
         let progress = Progress()
         let work: @Sendable (Int) -> Void = { _ in self.work(on: splits, progress) }
@@ -74,7 +74,7 @@ package struct TableScan: Sendable {
     }
 }
 
-/// What another node needs to know to read files ahead in the same way.
+/// The settings that another node needs to scan files in the same way.
 package struct InspectionRequest: Hashable, Sendable {
     package let inspection: CSVInspection
     private let encoding: String?
@@ -86,7 +86,7 @@ package struct InspectionRequest: Hashable, Sendable {
         self.readsFolders = call?.boolean("folders") ?? false
     }
 
-    /// The call of a source of files, with the options that affect its records.
+    /// Returns the settings of a file source with the options applied that affect its records.
     package func applied(to call: ConnectorSettings) -> ConnectorSettings {
         var options = call.options
         options["encoding"] = self.encoding.map { .string($0) }
@@ -109,9 +109,11 @@ package struct InspectionRequest: Hashable, Sendable {
 
 /// A source whose files may be visible only to other nodes.
 package protocol SpreadSource: Source {
-    /// Has each split read ahead by a node that sees it; `local` reads those that this node sees.
+    /// Scans each split on a node that can access it.
     ///
-    /// Returns nil, after a warning to `note`, if a node can't do that.
+    /// `local` scans the splits that this node can access.
+    ///
+    /// If a node cannot do that, the method passes a warning to `note` and returns nil.
     func evidence(
         of splits: [Split],
         _ request: InspectionRequest,

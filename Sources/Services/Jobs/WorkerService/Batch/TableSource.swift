@@ -3,7 +3,7 @@ package import Engine
 package import JobPlan
 internal import Platform
 
-/// What one table that functions look up is read from.
+/// The source of one lookup table.
 package struct TableSource: Sendable {
     private enum Origin {
         case records(RecordTable)
@@ -16,7 +16,9 @@ package struct TableSource: Sendable {
         self.origin = .records(RecordTable(definition: definition, source: source, warnings: warnings))
     }
 
-    /// A distributed map, whose cache may take the given number of bytes.
+    /// Creates a source for a distributed map.
+    ///
+    /// The closure receives the size limit of the map's cache.
     package init(map: @escaping @Sendable (_ bytesLimit: Int64) -> any LiveTable) { self.origin = .map(map) }
 
     /// Whether the table has a memory limit of its own.
@@ -24,11 +26,10 @@ package struct TableSource: Sendable {
         if case .records(let table) = self.origin { table.definition.memoryBytes != nil } else { false }
     }
 
-    /// Reads all tables to their ends; waits for the disk.
+    /// Loads all tables, blocking on I/O.
     ///
-    /// `bytesLimit`: What a table may take that doesn't say.
-    ///
-    /// - Throws: A source can't be read, or has what a table can't: the message says where.
+    /// `bytesLimit` applies to each table that has no limit of its own. The method throws if a source cannot be read or
+    /// contains data that is invalid for a table, and the message gives the location.
     package static func read(_ tables: [Self], bytesLimit: Int64) throws(ConnectorError) -> [LookupTable] {
         var read: [LookupTable] = []
         for table in tables {
@@ -57,7 +58,7 @@ private struct RecordTable: Sendable {
         }
     }
 
-    /// Records of a table have names: one is their key.
+    /// The source, read as records with named fields, one of which is the key.
     private var records: any Source {
         guard case .json = self.definition.format else { return self.source }
         return JSONDocumentSource(self.source, use: .fields)
@@ -71,7 +72,7 @@ private struct RecordTable: Sendable {
             return builder.finish()
         }
         let block = SourceBlock(capacity: Self.blockBytes)
-        // Whole files in the order of their names: of records with one key the last counts.
+        // Read whole files in name order, so that the last record with a given key wins.
         for split in try self.source.enumerateSplits(framing: self.framing, targetBytes: .max) {
             try self.read(split, into: &builder, block)
         }
@@ -92,7 +93,7 @@ private struct RecordTable: Sendable {
         try self.add(&builder) { builder throws(LookupTableError) in try builder.endSplit() }
     }
 
-    /// Reads a topic from its first records to where it ended when it was first asked.
+    /// Reads a topic from its beginning to the end position that was first reported.
     private func read(
         _ source: any StreamSource,
         into builder: inout LookupTableBuilder
@@ -134,7 +135,9 @@ private struct RecordTable: Sendable {
 
     private static let blockMessages = 1_024
 
-    /// How long a topic may be silent before its end, and milliseconds after which its end is looked for without a message.
+    /// The time for which a topic may be silent before its end is reached.
+    ///
+    /// `pauseMilliseconds` is the polling interval while no message arrives.
     private static let patience = Duration.seconds(60)
     private static let pauseMilliseconds: Int64 = 200
 
@@ -150,11 +153,11 @@ private struct RecordTable: Sendable {
     }
 }
 
-/// How far the splits of a topic were read, and how far they are to be.
+/// The current and target read positions of a topic's splits.
 private struct TopicProgress {
     private var next: [Int64]
 
-    /// Where each ended when that was first known.
+    /// The first known end position of each split.
     private var ends: [Int64?]
 
     init(_ splits: [StreamSplit]) {

@@ -7,10 +7,10 @@ internal import JobPlan
 internal import Platform
 internal import Synchronization
 
-/// Runs subtasks of one job on threads, each thread its share in turn.
+/// A worker that runs the subtasks of one job on threads, each of which steps its subtasks in turn.
 ///
 /// ## Order of calls
-/// `start` once, then `join` once. `post` and `cancelAll` from any thread meanwhile.
+/// Call `start` once, then `join` once. `post` and `cancelAll` may be called from any thread in between.
 package final class Worker: Sendable {
     private let job: CompiledJob
     private let endpoints: WorkerEndpoints
@@ -20,16 +20,18 @@ package final class Worker: Sendable {
     private let threads: SubtaskThreads
     private let share: WorkerShare
 
-    /// For each thread, what it runs: readers last.
+    /// The attempts of each thread, with readers last.
     private let members: [[SubtaskAttempt]]
     private let mailboxes: [SubtaskID: Mailbox]
     private let isServingStopped = Atomic<Bool>(false)
     private let clock = SystemMonotonicClock()
 
-    /// Before the subtasks of this worker that take records, by their indices.
+    /// The inboxes of this worker's downstream subtasks, by subtask index.
     let inboxes: [Int: Inbox]
 
-    /// Connects all subtasks of a job's first or a later attempt; `threadCount` is at least 1.
+    /// Creates a worker that runs all subtasks of one attempt of a job.
+    ///
+    /// `threadCount` must be at least 1.
     package convenience init(
         job: CompiledJob,
         endpoints: WorkerEndpoints,
@@ -50,7 +52,7 @@ package final class Worker: Sendable {
 
     static let threadName = "weir-work"
 
-    /// Connects the subtasks of a share, which aren't running yet.
+    /// Creates a worker for the subtasks of a share, without starting them.
     init(
         job: CompiledJob,
         endpoints: WorkerEndpoints,
@@ -66,7 +68,7 @@ package final class Worker: Sendable {
         self.counters = counters
         self.report = report
         self.threads = threads
-        // Consumers come first: they empty what would otherwise stop the readers.
+        // Consumers come first, because they drain the queues that would otherwise block the readers.
         let stages = Dictionary(grouping: share.attempts, by: \.subtask.stage).sorted { $0.key > $1.key }
         var members: [[SubtaskAttempt]] = threads.wakeups.map { _ in [] }
         var mailboxes: [SubtaskID: Mailbox] = [:]
@@ -91,14 +93,15 @@ package final class Worker: Sendable {
         self.inboxes = inboxes
     }
 
-    /// Batches that may wait before each reduce subtask, out of the exchange's share of memory.
+    /// Returns the number of batches that may be queued for each reduce subtask, based on the exchange's memory budget.
     private static func waitingBatches(_ job: CompiledJob) -> Int {
         let subtasks = Int64(job.graph.stages.last?.parallelism ?? 1)
         let bytes = job.graph.memory.exchangeBytes / max(subtasks, 1)
         return Int(min(max(bytes / Int64(2 * CompiledJob.batchBytes), 2), 64))
     }
 
-    /// Bytes that may be on their way to each subtask here from each other process, out of the same share of memory.
+    /// Returns the number of bytes that may be in flight from each other process to each local subtask, based on the
+    /// same budget.
     func windowBytes(producerCount: Int) -> Int {
         let subtasks = Int64(self.job.graph.stages.last?.parallelism ?? 1)
         let bytes = self.job.graph.memory.exchangeBytes / max(2 * subtasks * Int64(producerCount), 1)
@@ -109,13 +112,15 @@ package final class Worker: Sendable {
         self.mailboxes[subtask]?.post(message)
     }
 
-    /// Makes every subtask give up at its next step.
+    /// Makes every subtask abort at its next step.
     package func cancelAll() { self.threads.cancelAll() }
 
-    /// Makes one subtask give up at its next step.
+    /// Makes one subtask abort at its next step.
     func cancel(_ subtask: SubtaskID) { self.mailboxes[subtask]?.cancel() }
 
-    /// Ends the servers of stored output: those that still lack some get it from others.
+    /// Stops the servers of stored output.
+    ///
+    /// Subtasks that still lack input get it from other servers.
     func stopServing() {
         self.isServingStopped.store(true, ordering: .releasing)
         for wakeup in self.threads.wakeups { wakeup.signal() }
@@ -127,19 +132,21 @@ package final class Worker: Sendable {
     /// Whether every subtask has ended.
     var isOver: Bool { self.threads.isOver }
 
-    /// Starts the threads; they end when every subtask has.
+    /// Starts the threads, which exit when all subtasks have ended.
     package func start() throws(EnvironmentError) { try self.threads.start { self.runThread($0) } }
 
     /// Waits until every subtask has ended.
     package func join() { self.threads.join() }
 
-    /// A subtask with what it is known by; a server of stored output has neither.
+    /// A subtask with its attempt and mailbox.
+    ///
+    /// A server of stored output has neither.
     private struct Member {
         let subtask: any Subtask
         var attempt: SubtaskAttempt?
         var mailbox: Mailbox?
 
-        /// Counts the time that it takes, where somebody wants to know.
+        /// The counters for the subtask's busy time, if it is measured.
         var counters: WorkerCounters?
     }
 
@@ -152,7 +159,9 @@ package final class Worker: Sendable {
         )
     }
 
-    /// Its subtasks, for whoever steps them himself instead of starting the threads; of one with one thread.
+    /// Returns the subtasks for a caller that steps them itself instead of starting the threads.
+    ///
+    /// The worker must have one thread.
     func makeSteps() -> SteppedSubtasks {
         let steps = self.makeSubtasks(of: 0).map { member in { self.stepOrCancel(member) } }
         return SteppedSubtasks(steps, insteadOf: self.threads)
@@ -201,7 +210,9 @@ package final class Worker: Sendable {
         return members
     }
 
-    /// Bytes read at a time: enough to keep the kernels busy, little enough for the second-level cache.
+    /// The size of one read.
+    ///
+    /// It is large enough to keep the kernels busy and small enough for the L2 cache.
     private static let blockBytes = 256 << 10
 
     private func readTables() throws(EngineError) -> [LookupTable] {
@@ -261,13 +272,13 @@ package final class Worker: Sendable {
 }
 
 extension Worker {
-    /// Where batches are sent, by the indices of the subtasks that take them, in ascending order.
+    /// The destinations of batches, sorted by the index of the receiving subtask.
     private var targets: [(channel: Int, target: any BatchTarget)] {
         let own = self.inboxes.map { (channel: $0.key, target: $0.value as any BatchTarget) }
         return (own + self.share.ways).sorted { $0.channel < $1.channel }
     }
 
-    /// Sends the share of a thread in the stored output; nil where it has none.
+    /// Returns a server for a thread's share of the stored output, or nil if that share is empty.
     private func makeServer(thread: Int) -> OutputServer? {
         let outputs = self.share.served.enumerated().filter { $0.offset % self.members.count == thread }.map(\.element)
         guard !outputs.isEmpty, let store = self.share.store else { return nil }
@@ -284,29 +295,29 @@ extension Worker {
     }
 }
 
-/// The subtasks of a job that one process runs, and what leads to the others.
+/// The subtasks of a job that one process runs, and the routes to the other subtasks.
 struct WorkerShare {
     let attempts: [SubtaskAttempt]
 
-    /// To every subtask elsewhere that takes records, by their indices.
+    /// The routes to the remote subtasks that receive records, by subtask index.
     var ways: [(channel: Int, target: any BatchTarget)] = []
 
-    /// Other processes that send records here.
+    /// The number of other processes that send records to this one.
     var remoteProducerCount = 0
 
-    /// Where readers put what they make; nil where those that take it run at the same time.
+    /// The store for the readers' output, or nil if the consumers run concurrently.
     var store: OutputStore?
 
-    /// What is sent from there to subtasks behind the shuffle.
+    /// The stored outputs to send to the downstream subtasks.
     var served: [ShuffleOutput.ID] = []
 
-    /// Whether subtasks count the time that they take.
+    /// Whether subtasks measure their busy time.
     var isTimed = false
 
-    /// Of the worker among those of its job.
+    /// The index of the worker within its job.
     var place = 0
 
-    /// How many here send records: the readers, or a server of stored output on each of the threads.
+    /// Returns the number of local producers: the readers, or one server of stored output per thread.
     func producerCount(threadCount: Int) -> Int {
         let readerCount = self.attempts.count { $0.subtask.stage.rawValue == 0 }
         return readerCount + min(self.served.count, threadCount)
@@ -316,7 +327,9 @@ struct WorkerShare {
         self.attempts = attempts
     }
 
-    /// What one worker of several runs; `store` is where its readers put what they make, if others take it later.
+    /// Creates the share of one of several workers.
+    ///
+    /// `store` receives the readers' output if the shuffle is stored.
     init(_ attempts: [SubtaskAttempt], _ plan: ExchangePlan, storing store: OutputStore?) {
         self.init(attempts)
         self.place = plan.place
@@ -326,7 +339,7 @@ struct WorkerShare {
         self.remoteProducerCount = plan.remoteProducers.count
     }
 
-    /// Everything in one process.
+    /// Creates a share with all subtasks of a job, for a single process.
     init(allOf job: CompiledJob, attempt: AttemptNumber) {
         self.attempts = job.graph.stages.flatMap { stage in
             (0..<stage.parallelism).map { index in
@@ -336,14 +349,14 @@ struct WorkerShare {
     }
 }
 
-/// What a job reads, writes and spills to.
+/// The source, sinks and spill store of a job.
 package struct WorkerEndpoints: Sendable {
     package let source: any Source
     package let sink: any Sink
     package let deadLetters: (any Sink)?
     package let spill: any SpillStore
 
-    /// Nil where functions look nothing up.
+    /// The lookup tables, or nil if the job has none.
     package var tables: JobTables?
 
     package init(source: any Source, sink: any Sink, deadLetters: (any Sink)?, spill: any SpillStore) {
@@ -353,7 +366,7 @@ package struct WorkerEndpoints: Sendable {
         self.spill = spill
     }
 
-    /// The same with another source.
+    /// Returns a copy with a different source.
     package func reading(_ source: any Source) -> WorkerEndpoints {
         var endpoints = WorkerEndpoints(
             source: source,

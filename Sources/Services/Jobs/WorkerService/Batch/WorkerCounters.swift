@@ -1,8 +1,8 @@
 internal import Synchronization
 
-/// What a job's subtasks have done so far, for whoever shows progress.
+/// Counters of the work that a job's subtasks have done so far, for progress displays.
 ///
-/// Isolation: subtasks add, anyone reads; figures of one moment needn't match to the last record.
+/// Isolation: subtasks increment the counters, and any thread may read them. The values are not an exact snapshot.
 package final class WorkerCounters: Sendable {
     private let bytes = Atomic<Int64>(0)
     private let records = Atomic<Int64>(0)
@@ -21,31 +21,35 @@ package final class WorkerCounters: Sendable {
 
     package init() {}
 
-    /// Bytes read of the inputs, as they lie on disk.
+    /// The number of input bytes read, measured by their size on disk.
     package var inputBytes: Int64 { self.bytes.load(ordering: .relaxed) }
     package var inputRecords: Int64 { self.records.load(ordering: .relaxed) }
 
-    /// Pairs that the map emitted.
+    /// The number of pairs that the map emitted.
     package var mappedPairs: Int64 { self.pairs.load(ordering: .relaxed) }
 
-    /// Rows that went through the shuffle, and their bytes: what combining and aggregating left of the pairs.
+    /// The number of rows that went through the shuffle after combining and aggregating.
+    ///
+    /// `shuffledBytes` is their size.
     package var shuffledRows: Int64 { self.shuffledRowCount.load(ordering: .relaxed) }
     package var shuffledBytes: Int64 { self.shuffledByteCount.load(ordering: .relaxed) }
 
-    /// Keys that were reduced.
+    /// The number of keys that were reduced.
     package var reducedKeys: Int64 { self.keys.load(ordering: .relaxed) }
 
-    /// Pairs that were written.
+    /// The number of pairs that were written.
     package var outputRecords: Int64 { self.results.load(ordering: .relaxed) }
 
-    /// Bytes on disk of sorted runs, and how many runs they are.
+    /// The size on disk of the spilled sorted runs.
+    ///
+    /// `spilledRuns` is their number.
     package var spilledBytes: Int64 { self.spilled.load(ordering: .relaxed) }
     package var spilledRuns: Int64 { self.runs.load(ordering: .relaxed) }
 
-    /// Records that were left out under the policies `skip` and `dead-letter`.
+    /// The number of records that were rejected under the policies `skip` and `dead-letter`.
     package var rejectedRecords: Int64 { self.rejected.load(ordering: .relaxed) }
 
-    /// All of them at about one moment.
+    /// An approximate snapshot of all counters.
     package var figures: WorkFigures {
         WorkFigures(
             inputBytes: self.inputBytes,
@@ -77,7 +81,7 @@ package final class WorkerCounters: Sendable {
         self.shuffledByteCount.wrappingAdd(bytes, ordering: .relaxed)
     }
 
-    /// Counts what came through the shuffle.
+    /// Counts rows that were received from the shuffle.
     func addReceived(rows: Int64, bytes: Int64) {
         self.receivedRowCount.wrappingAdd(rows, ordering: .relaxed)
         self.receivedByteCount.wrappingAdd(bytes, ordering: .relaxed)
@@ -106,7 +110,7 @@ package final class WorkerCounters: Sendable {
     }
 }
 
-/// What ``WorkerCounters`` say at one moment, under the same names.
+/// A snapshot of ``WorkerCounters``, with the same property names.
 package struct WorkFigures: Hashable, Sendable {
     package var inputBytes: Int64 = 0
     package var inputRecords: Int64 = 0
@@ -119,11 +123,13 @@ package struct WorkFigures: Hashable, Sendable {
     package var spilledRuns: Int64 = 0
     package var rejectedRecords: Int64 = 0
 
-    /// What came to subtasks behind the shuffle.
+    /// The input that downstream subtasks received from the shuffle.
     package var receivedRows: Int64 = 0
     package var receivedBytes: Int64 = 0
 
-    /// For how long subtasks before and behind the shuffle were at work, where worker processes run them.
+    /// The busy time of the subtasks before and after the shuffle.
+    ///
+    /// It is measured only in worker processes.
     package var mapNanoseconds: Int64 = 0
     package var reduceNanoseconds: Int64 = 0
 
@@ -133,14 +139,14 @@ package struct WorkFigures: Hashable, Sendable {
         \.reduceNanoseconds,
     ]
 
-    /// What was done since the figures were `earlier`.
+    /// Returns the difference from an `earlier` snapshot.
     func since(_ earlier: WorkFigures) -> WorkFigures {
         var rest = self
         for field in Self.fields { rest[keyPath: field] &-= earlier[keyPath: field] }
         return rest
     }
 
-    /// The figures of several subtasks together.
+    /// Returns the sum of the metrics of several subtasks.
     package static func sum(of figures: some Sequence<WorkFigures>) -> WorkFigures {
         var sum = WorkFigures()
         for part in figures {

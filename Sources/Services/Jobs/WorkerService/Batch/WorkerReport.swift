@@ -3,36 +3,39 @@ package import JobsCore
 package import CoreTypes
 package import Engine
 
-/// What subtasks tell whoever coordinates their job.
+/// The interface through which subtasks report to the coordinator of their job.
 ///
-/// Called from any worker thread; returns at once.
+/// Its methods are called from any worker thread and must not block.
 package protocol WorkerReport: AnyObject, Sendable {
     func report(_ input: BatchCoordinator.Input)
 
-    /// A subtask is about to work on the records of a split from this byte on: said before, since they may end the process.
+    /// Reports that a subtask is about to process a split from `offset`.
+    ///
+    /// This is reported in advance because a record may crash the process.
     func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt)
 
-    /// The output of a subtask of the last stage, before it reports that it finished.
+    /// Delivers the output of a subtask of the last stage, before the subtask reports that it has finished.
     func deliver(_ output: SubtaskOutput, of attempt: SubtaskAttempt)
 
-    /// What a reader made of the splits that it finished since the last time is on this worker's disk.
+    /// Reports that a reader has stored, on this worker's disk, the output of the splits finished since its previous
+    /// output.
     func store(_ output: StoredOutput, of attempt: SubtaskAttempt)
 
-    /// An output on this worker's disk can't be read.
+    /// Reports that an output on this worker's disk cannot be read.
     func lose(_ output: ShuffleOutput.ID, _ failure: JobFailure)
 
-    /// Turns an engine's error into what people read.
+    /// Converts an engine error into a human-readable failure.
     func failure(_ error: EngineError) -> JobFailure
 
-    /// A split by its id.
+    /// Returns the split with the given ID.
     func split(_ id: SplitID) -> Split
 }
 
 extension WorkerReport {
-    /// Whoever ends with its subtasks needn't know.
+    /// Does nothing, because a coordinator in the same process crashes with its subtasks.
     package func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt) {}
 
-    /// Where all subtasks are in one process, they hand each other what they make.
+    /// Traps, because subtasks in a single process pass their output to each other directly.
     package func store(_ output: StoredOutput, of attempt: SubtaskAttempt) {
         preconditionFailure("only worker processes store what readers make")
     }
@@ -42,22 +45,22 @@ extension WorkerReport {
     }
 }
 
-/// What a subtask made beside the batches it sent on.
+/// The results of a subtask other than the batches that it sent downstream.
 package struct SubtaskOutput: Sendable {
     package var parts: [SinkPart] = []
     package var deadLetterParts: [SinkPart] = []
     package var rejectedExamples: [RejectedRecord] = []
 
-    /// Records whose values the aggregates of their keys won't take.
+    /// The records whose values the aggregates of their keys reject.
     package var misfits: [MisfitRecord] = []
 
     package init() {}
 }
 
-/// One message from the coordination to a subtask.
+/// A message from the coordinator to a subtask.
 package enum SubtaskMessage: Sendable {
     case assign([SplitID])
     case noMoreSplits
-    /// Store what was made since the last time.
+    /// Store the output produced since the previous store.
     case store
 }

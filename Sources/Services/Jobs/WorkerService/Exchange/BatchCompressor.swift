@@ -2,30 +2,32 @@ internal import Compression
 internal import Platform
 internal import WireFormat
 
-/// What a byte costs on its way over a link.
+/// An estimate of the time that a network link takes per byte.
 struct LinkGauge: Sendable {
     private var known: (cost: Double, at: Duration)?
 
-    /// Then it is judged anew: what is compressed doesn't show that a link has become faster.
+    /// The time after which an estimate expires.
+    ///
+    /// Compressed traffic does not reveal that a link has become faster.
     private static let lifetime = Duration.seconds(10)
 
-    /// The kernel stops a connection for a moment to answer.
+    /// The minimum interval between rate queries, each of which briefly blocks the connection in the kernel.
     private static let askingInterval = Duration.milliseconds(10)
     private var askedAt: Duration?
 
-    /// The same as ``note(_:at:)``, with what `rate` gives where it is time to ask.
+    /// Returns the cost as ``note(_:at:)`` does, and calls `rate` only if a query is due.
     mutating func cost(at now: Duration, _ rate: () -> Int64?) -> Double? {
         guard self.askedAt.map({ now - $0 >= Self.askingInterval }) ?? true else { return self.note(nil, at: now) }
         self.askedAt = now
         return self.note(rate(), at: now)
     }
 
-    /// Notes how fast the link is.
+    /// Records the speed of the link.
     ///
     /// - Parameters:
-    ///   - rate: Bytes a second that it takes; nil where something else was slower.
-    ///   - now: Of a clock that never goes back.
-    /// - Returns: Nanoseconds for each byte; nil where it has held nobody up lately.
+    ///   - rate: The rate of the link in bytes per second, or nil if the link was not the bottleneck.
+    ///   - now: The time of a monotonic clock.
+    /// - Returns: The cost in nanoseconds per byte, or nil if the link has not been the bottleneck recently.
     mutating func note(_ rate: Int64?, at now: Duration) -> Double? {
         if let rate { self.known = (1e9 / Double(rate), now) }
         guard let known, now - known.at < Self.lifetime else { return nil }
@@ -33,22 +35,26 @@ struct LinkGauge: Sendable {
     }
 }
 
-/// Decides whether batches are compressed: where a link takes longer for them than for what is left and its making.
+/// A policy that compresses batches if sending them uncompressed takes longer than compressing and sending them.
 struct CompressionChoice: Sendable {
-    /// Nanoseconds for each byte, and the share of it that is left: of the last batch that was compressed.
+    /// The cost in nanoseconds per byte and the compression ratio of the last compressed batch.
     private var last: (cost: Double, rest: Double)?
     private var plainCount = 0
 
-    /// What takes 400 MB in a second is no link that holds anybody up, but a processor: the one at the other end decrypts or reads.
+    /// The cost, equal to 400 MB/s, up to which a link is considered fast.
+    ///
+    /// At that rate, the bottleneck is the receiver's processor, which decrypts or reads.
     static let fastCost = 2.5
 
-    /// What compression must gain at least.
+    /// The fraction of the uncompressed cost that compression must at least achieve.
     private static let gain = 0.9
 
-    /// From one batch that is tried to the next: others may compress better.
+    /// The number of batches between trial compressions, since later batches may compress better.
     private static let trialInterval = 64
 
-    /// Whether the next batch is worth it; `link` is what a byte costs there, in nanoseconds.
+    /// Whether to compress the next batch.
+    ///
+    /// `link` is the cost of the link in nanoseconds per byte.
     mutating func compressesNext(_ link: Double) -> Bool {
         guard link > Self.fastCost else { return false }
         guard let last, last.cost + last.rest * link > Self.gain * link else { return true }
@@ -61,7 +67,7 @@ struct CompressionChoice: Sendable {
     }
 }
 
-/// Compresses the rows of batches for a slow link.
+/// A compressor for the rows of batches that are sent over a slow link.
 ///
 /// Isolation: one thread.
 @safe
@@ -70,14 +76,14 @@ final class BatchCompressor {
     private var compressor: ZstdBlockCompressor?
     private var frame = unsafe UnsafeMutableRawBufferPointer(start: nil, count: 0)
 
-    /// Smaller ones aren't worth it.
+    /// The size below which a batch is not worth compressing.
     private static let bytesMinimum = 512
 
     init() {}
 
     deinit { unsafe self.frame.deallocate() }
 
-    /// - Returns: What is sent instead of the rows, until the next call; nil where they go as they are.
+    /// Returns the compressed rows, which are valid until the next call, or nil to send the rows uncompressed.
     func compress(_ batch: RecordBatch, for link: Double) -> UnsafeRawBufferPointer? {
         guard batch.count >= Self.bytesMinimum, self.choice.compressesNext(link) else { return nil }
         let clock = SystemMonotonicClock()
@@ -87,7 +93,7 @@ final class BatchCompressor {
             unsafe self.frame.deallocate()
             unsafe self.frame = .allocate(byteCount: bound, alignment: 64)
         }
-        // Without memory for it they go as they are.
+        // If there is no memory for a compressor, the rows are sent uncompressed.
         if self.compressor == nil { self.compressor = try? ZstdBlockCompressor() }
         let rows = unsafe UnsafeRawBufferPointer(start: batch.base, count: batch.count)
         guard let length = try? unsafe self.compressor?.compress(rows, into: self.frame) else { return nil }

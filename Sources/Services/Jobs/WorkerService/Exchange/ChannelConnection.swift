@@ -9,20 +9,28 @@ final class ChannelConnection: ExchangeConnection {
     let peer: String
     private let channel: any Channel
 
-    /// What the socket took of it is written over by what comes next, while the processor's cache still has it.
+    /// The write buffer.
+    ///
+    /// It is reused once the socket has accepted its contents, while it is still in the processor's cache.
     private let buffer: NIOLoopBoundBox<ByteBuffer>
 
     private let gauge = Mutex(LinkGauge())
     private let descriptor: CInt?
     private let clock = SystemMonotonicClock()
 
-    /// So much is given to the channel at a time, or a part that is larger.
+    /// The number of bytes passed to the channel at a time.
+    ///
+    /// A larger part is passed whole.
     private static let writtenBytes = 64 << 10
 
-    /// A buffer that one large record has made larger isn't kept.
+    /// The maximum capacity of a buffer that is reused.
+    ///
+    /// A buffer that one large record has grown beyond this is released.
     private static let keptBytes = 1 << 20
 
-    /// On the transport's thread.
+    /// Creates the connection.
+    ///
+    /// Call this on the transport's thread.
     init(_ channel: any Channel) {
         self.descriptor = try? channel.pipeline.syncOperations.withUnsafeTransportIfAvailable(
             of: NIOBSDSocket.Handle.self
@@ -33,7 +41,7 @@ final class ChannelConnection: ExchangeConnection {
     }
 
     var linkCost: Double? {
-        // The descriptor of one that was closed may be another's.
+        // The descriptor of a closed channel may have been reused.
         guard let descriptor, self.channel.isActive else { return nil }
         return self.gauge.withLock { $0.cost(at: self.clock.now) { StreamSocket.networkRate(of: descriptor) } }
     }
@@ -42,7 +50,7 @@ final class ChannelConnection: ExchangeConnection {
 
     func write(_ parts: [UnsafeRawBufferPointer]) {
         var buffer = self.buffer.value
-        // There is one reference at a time: with two, it couldn't be written over.
+        // Keep a single reference, because a shared buffer would be copied on write.
         self.buffer.value = ByteBuffer()
         buffer.clear()
         for index in unsafe parts.indices {
@@ -58,13 +66,13 @@ final class ChannelConnection: ExchangeConnection {
     func close() { self.channel.close(promise: nil) }
 }
 
-/// Reads what comes over a channel.
+/// A handler that reads the frames from a channel.
 ///
 /// Isolation: the transport's thread.
 final class ChannelReader: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    /// What came last, as far as it wasn't read.
+    /// The unread part of the most recently received data.
     private final class Received: ByteSource {
         var buffer = ByteBuffer()
 
@@ -94,7 +102,7 @@ final class ChannelReader: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         self.received.buffer = self.unwrapInboundIn(data)
         self.reader?.takeAll(from: self.received)
-        // Whoever made the buffer writes over it, and would have to copy it first if it were still here.
+        // Release the buffer, so that its owner can reuse it without copying.
         self.received.buffer = ByteBuffer()
     }
 

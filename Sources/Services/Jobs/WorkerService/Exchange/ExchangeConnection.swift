@@ -2,52 +2,60 @@ internal import Environment
 internal import Platform
 internal import WireFormat
 
-/// A connection between two workers, for those who send over it.
+/// The sending interface of a connection between two workers.
 ///
 /// Isolation: any thread.
 protocol ExchangeConnection: AnyObject, Sendable {
-    /// The other end, as people read it.
+    /// A human-readable description of the other end.
     var peer: String { get }
 
-    /// What a byte costs there, in nanoseconds; nil where the link has held nobody up lately. For what was scheduled.
+    /// The cost of the link in nanoseconds per byte, or nil if it has not been the bottleneck recently.
+    ///
+    /// Read this only from scheduled work.
     var linkCost: Double? { get }
 
-    /// Has something done soon, on the thread that writes.
+    /// Schedules work to run soon on the writing thread.
     func schedule(_ work: @escaping @Sendable () -> Void)
 
-    /// Writes all parts, in their order; what was scheduled does that, and nobody else. Whoever reads learns that it broke.
+    /// Writes all parts in order.
+    ///
+    /// Call this only from scheduled work. A write failure is reported to the reader.
     func write(_ parts: [UnsafeRawBufferPointer])
 
-    /// Ends it, also for the other side.
+    /// Closes the connection in both directions.
     func close()
 }
 
-/// What a worker does with a connection.
+/// A worker's handler for the frames of a connection.
 ///
-/// Isolation: the thread that reads.
+/// Isolation: the reading thread.
 protocol ConnectionEnd: AnyObject {
     var token: JobToken { get }
 
-    /// Of the largest batch that may come.
+    /// The size of the largest batch that may arrive.
     var batchBytesLimit: Int { get }
 
-    /// Called first.
+    /// Handles the opening of the connection.
+    ///
+    /// This is the first call.
     func open(_ connection: any ExchangeConnection) throws(ExchangeError)
 
-    /// Checks what can be known before the rows are there.
+    /// Validates a frame's header before its rows are read.
     func check(_ frame: ExchangeFrame) throws(ExchangeError)
 
     func take(_ frame: ExchangeFrame, _ batch: RecordBatch?) throws(ExchangeError)
 
-    /// Called last, and once; without an error the other side has closed the connection.
+    /// Handles the end of the connection.
+    ///
+    /// This is the last call, and is made once. A nil error means that the peer closed the connection.
     func lose(_ error: ExchangeError?)
 }
 
-/// Where the bytes of a connection come from.
+/// The source of a connection's bytes.
 protocol ByteSource: AnyObject {
-    /// Fills `buffer`, which may be empty, as far as there is something, and may read on into `next`.
+    /// Reads the available bytes into `buffer`, which may be empty, and may continue into `next`.
     ///
-    /// - Returns: How many bytes came; 0: nothing is there, or will be.
+    /// Returns the number of bytes read, which is 0 if none are available or the input has ended.
     func read(
         into buffer: UnsafeMutableRawBufferPointer,
         then next: UnsafeMutableRawBufferPointer
@@ -55,9 +63,9 @@ protocol ByteSource: AnyObject {
         throws(EnvironmentError) -> Int
 }
 
-/// Reads the frames of a connection for its end.
+/// A reader that passes the frames of a connection to its ``ConnectionEnd``.
 ///
-/// Isolation: the thread that reads.
+/// Isolation: the reading thread.
 final class ConnectionReader {
     private let connection: any ExchangeConnection
     private let end: any ConnectionEnd
@@ -71,7 +79,7 @@ final class ConnectionReader {
         self.attempt { () throws(ExchangeError) in try end.open(connection) }
     }
 
-    /// Takes all that a source has.
+    /// Processes all frames that are available from a source.
     func takeAll(from source: any ByteSource) {
         guard !self.isLost else { return }
         self.attempt { () throws(ExchangeError) in
@@ -89,11 +97,13 @@ final class ConnectionReader {
         }
     }
 
-    /// Ends the connection; without an error the other side has done so.
+    /// Ends the connection.
+    ///
+    /// A nil error means that the peer has closed it.
     func lose(_ error: ExchangeError?) {
         guard !self.isLost else { return }
         self.isLost = true
-        // First, so that nobody waits for the socket any more.
+        // Close first, so that no thread keeps waiting for the socket.
         self.connection.close()
         self.end.lose(error)
     }

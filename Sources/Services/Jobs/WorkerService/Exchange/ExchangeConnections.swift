@@ -1,6 +1,6 @@
 internal import Synchronization
 
-/// The connections of one region, which end together.
+/// The connections of one region, which are closed together.
 ///
 /// Isolation: any thread.
 final class ExchangeConnections: Sendable {
@@ -11,7 +11,7 @@ final class ExchangeConnections: Sendable {
 
     private let state = Mutex(State())
 
-    /// One that comes too late is closed at once.
+    /// Adds a connection, and closes it immediately if the set has already been closed.
     func add(_ connection: any ExchangeConnection) {
         let isClosed = self.state.withLock { state in
             state.open.append(connection)

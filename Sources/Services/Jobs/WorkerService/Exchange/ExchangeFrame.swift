@@ -2,7 +2,7 @@ internal import JobsCore
 internal import CoreTypes
 internal import WireFormat
 
-/// The head of whatever workers of a job send each other: 60 bytes, numbers with their lowest byte first.
+/// The 60-byte header of every frame that the workers of a job exchange, with little-endian numbers.
 ///
 /// | offset | bytes | field                                                                          |
 /// | -----: | ----: | ------------------------------------------------------------------------------ |
@@ -10,27 +10,27 @@ internal import WireFormat
 /// |      2 |     1 | ``version``                                                                    |
 /// |      3 |     1 | ``Kind``                                                                       |
 /// |      4 |     4 | form of a batch                                                                |
-/// |      8 |     8 | region: frames of an earlier one are refused                                   |
-/// |     16 |     4 | place of the sender                                                            |
-/// |     20 |     4 | channel: the index of the subtask that batches go to, or ``StreamShare/channel(_:to:from:)`` |
-/// |     24 |     4 | rows of a batch                                                                |
-/// |     28 |     4 | bytes: of a batch, which follow; of a window, or what of it is free again      |
+/// |      8 |     8 | region; frames of an earlier region are rejected                               |
+/// |     16 |     4 | worker index of the sender                                                     |
+/// |     20 |     4 | channel: the index of the receiving subtask, or ``StreamShare/channel(_:to:from:)`` |
+/// |     24 |     4 | number of rows of a batch                                                      |
+/// |     28 |     4 | bytes: size of the following batch, of a window, or of the credit returned     |
 /// |     32 |     8 | time: start of a slice, watermark, clock or checkpoint of a ``StreamElement``  |
 /// |     40 |    16 | token of the job                                                               |
-/// |     56 |     4 | bytes that follow where a batch is compressed with zstd; otherwise 0           |
+/// |     56 |     4 | size of the following batch if it is compressed with zstd; otherwise 0         |
 struct ExchangeFrame: Hashable {
     enum Kind: UInt8 {
-        /// The first of a connection, from whoever made it.
+        /// The first frame of a connection, sent by the side that opened it.
         case join = 1
-        /// The answer, for each channel: how much may be on its way.
+        /// The reply for each channel, which grants the number of bytes that may be in flight.
         case window
         case batch
-        /// So much was taken.
+        /// The receiver has consumed this many bytes.
         case taken
-        /// Nothing more comes on this channel.
+        /// The channel has ended.
         case end
 
-        // What a stream sends: see ``StreamElement``.
+        // The frames of streams; see ``StreamElement``.
         case slice
         case timed
         case watermark
@@ -62,7 +62,7 @@ struct ExchangeFrame: Hashable {
     let token: JobToken
     var compressedBytes = 0
 
-    /// Writes the head to ``byteCount`` bytes.
+    /// Writes the header to a buffer of ``byteCount`` bytes.
     func write(to bytes: UnsafeMutableRawBufferPointer) {
         unsafe bytes.store(Self.magic, at: 0)
         unsafe bytes.store(Self.version, at: 2)
@@ -79,9 +79,7 @@ struct ExchangeFrame: Hashable {
         unsafe bytes.store(UInt32(self.compressedBytes), at: 56)
     }
 
-    /// Reads a head from ``byteCount`` bytes.
-    ///
-    /// - Throws: It is none, or not of this job.
+    /// Reads a header from ``byteCount`` bytes, and throws if it is malformed or belongs to another job.
     init(from bytes: UnsafeRawBufferPointer, token: JobToken) throws(ExchangeError) {
         guard unsafe bytes.load(UInt16.self, at: 0) == Self.magic else { throw .garbage }
         guard unsafe bytes.load(UInt8.self, at: 2) == Self.version else { throw .otherVersion }
@@ -125,7 +123,7 @@ extension UnsafeRawBufferPointer {
     }
 }
 
-/// What the workers of one job know and nobody else: 16 random bytes.
+/// A secret of 16 random bytes that only the workers of one job know.
 package struct JobToken: Hashable, Sendable {
     package let high: UInt64
     package let low: UInt64
@@ -135,7 +133,7 @@ package struct JobToken: Hashable, Sendable {
         self.low = low
     }
 
-    /// Reads 32 hexadecimal digits; nil: these are none.
+    /// Parses 32 hexadecimal digits, or returns nil for any other text.
     package init?(_ text: String) {
         let digits = Array(text.utf8)
         guard digits.count == 32, digits.allSatisfy({ $0 != UInt8(ascii: "+") && $0 != UInt8(ascii: "-") }),
@@ -152,7 +150,7 @@ package struct JobToken: Hashable, Sendable {
     }
 }
 
-/// Why a connection between workers was given up.
+/// An error that ends a connection between workers.
 enum ExchangeError: Error, Hashable, CustomStringConvertible {
     case garbage
     case otherVersion
@@ -166,7 +164,7 @@ enum ExchangeError: Error, Hashable, CustomStringConvertible {
     case compression(String)
     case broken(String)
 
-    /// Whether nothing wrong came, but nothing more.
+    /// Whether the connection was lost, as opposed to carrying invalid data.
     var isBreak: Bool { if case .broken = self { true } else { false } }
 
     var description: String {

@@ -5,49 +5,49 @@ internal import WireFormat
 protocol ExchangeEnd: AnyObject, Sendable {
     var region: RegionNumber { get }
 
-    /// Of this worker.
+    /// The index of this worker.
     var place: Int { get }
 
-    /// A connection is there: it is closed with the region.
+    /// Registers a connection, which is closed with the region.
     func add(_ connection: any ExchangeConnection)
 
-    /// The connection to another worker has ended, for this reason.
+    /// Reports that the connection to another worker has ended.
     func lose(_ peer: Int, _ reason: String)
 }
 
-/// The way to a subtask in another process.
+/// The route to a subtask in another process.
 protocol ExchangeWay: AnyObject, Sendable {
-    /// What the frames for it are marked with.
+    /// The channel number in the route's frames.
     var channel: Int { get }
 
-    /// The connection is there.
+    /// Attaches the sender once the connection is open.
     func attach(_ sender: ExchangeSender)
 
-    /// The other side promises room for so many bytes.
+    /// Applies the window that the receiver has granted.
     func promise(_ window: ExchangeWindow)
 
-    /// The other side's subtask has taken so much.
+    /// Records that the receiving subtask has consumed `byteCount` bytes.
     ///
-    /// - Returns: False where it wasn't sent.
+    /// Returns false if that is more than was sent.
     func take(byteCount: Int) -> Bool
 
-    /// Nothing can be sent any more.
+    /// Marks the route as failed, so that nothing more can be sent.
     func fail(_ failure: JobFailure)
 }
 
-/// Reads what comes back on a connection that this worker sends over.
+/// A handler for the replies on a connection over which this worker sends.
 ///
-/// Isolation: as ``ConnectionEnd`` says.
+/// Isolation: see ``ConnectionEnd``.
 final class ExchangeOutput: ConnectionEnd {
     private let end: any ExchangeEnd
     private let peer: Int
     private let ways: [Int: any ExchangeWay]
     let token: JobToken
 
-    /// None comes.
+    /// Zero, because no batches arrive in this direction.
     let batchBytesLimit = 0
 
-    /// `ways`: Those that lead to the worker `peer`.
+    /// Creates a handler for the routes that lead to the worker `peer`.
     init(_ end: any ExchangeEnd, peer: Int, ways: [any ExchangeWay], token: JobToken) {
         self.end = end
         self.peer = peer
@@ -55,7 +55,7 @@ final class ExchangeOutput: ConnectionEnd {
         self.token = token
     }
 
-    /// Lets the ways send.
+    /// Joins the region and attaches the routes to the connection.
     func open(_ connection: any ExchangeConnection) {
         self.end.add(connection)
         let sender = ExchangeSender(connection, region: self.end.region, place: self.end.place, token: self.token)

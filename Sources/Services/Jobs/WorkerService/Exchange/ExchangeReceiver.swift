@@ -1,19 +1,21 @@
 internal import WireFormat
 
-/// Takes what another worker sends.
+/// A handler for an incoming connection from another worker.
 ///
-/// The first frame says which region it is about. Whoever sends anything else is dropped, and this worker's manager is told.
+/// The first frame must identify the region. Otherwise the connection is dropped and this worker's manager is notified.
 ///
-/// Isolation: as ``ConnectionEnd`` says.
+/// Isolation: see ``ConnectionEnd``.
 final class ExchangeReceiver: ConnectionEnd {
-    /// What connections ask of the worker that takes them.
+    /// The context that a worker provides to its incoming connections.
     struct Surroundings: Sendable {
         let token: JobToken
-        /// Of the largest batch; asked for when a connection comes.
+        /// A function that returns the maximum batch size.
+        ///
+        /// It is called for each new connection.
         let batchBytesLimit: @Sendable () -> Int
-        /// Says who takes what comes behind the first frame.
+        /// A function that returns the receiver for the frames after the first one.
         let join: @Sendable (ExchangeFrame, any ExchangeConnection) throws(ExchangeError) -> any FrameReceiver
-        /// Takes what people should know.
+        /// A function that logs a human-readable message.
         let note: @Sendable (String) -> Void
     }
 
@@ -51,15 +53,17 @@ final class ExchangeReceiver: ConnectionEnd {
     }
 }
 
-/// Takes the frames of a region that come from one other worker.
+/// A receiver for the frames of a region that come from one other worker.
 ///
-/// Isolation: the thread that reads from the connection.
+/// Isolation: the thread that reads the connection.
 protocol FrameReceiver: AnyObject {
-    /// Checks what can be known before the rows are there.
+    /// Validates a frame's header before its rows are read.
     func check(_ frame: ExchangeFrame) throws(ExchangeError)
 
     func take(_ frame: ExchangeFrame, _ batch: RecordBatch?) throws(ExchangeError)
 
-    /// The connection has ended, for this reason: called last, and once.
+    /// Handles the end of the connection.
+    ///
+    /// This is called once, as the last call.
     func lose(_ reason: String)
 }

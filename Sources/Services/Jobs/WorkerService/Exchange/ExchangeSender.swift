@@ -2,15 +2,15 @@ internal import JobsCore
 internal import Synchronization
 internal import WireFormat
 
-// SAFETY: a batch has one owner at a time, as ``RecordBatch`` demands.
-/// The rows of a frame, on their way to the thread that writes.
+// SAFETY: a batch has one owner at a time, as ``RecordBatch`` requires.
+/// The rows of a frame in transit to the writing thread.
 struct SentRows: @unchecked Sendable {
     let batch: RecordBatch
 }
 
-/// Sends batches over one connection, for all channels that lead to the worker at its end.
+/// A sender of batches over one connection, shared by all channels to the same worker.
 ///
-/// What is sent while something is being written goes together, with one system call.
+/// Frames that are queued during a write are written together in one system call.
 final class ExchangeSender: Sendable {
     private struct Item {
         let frame: ExchangeFrame
@@ -23,13 +23,15 @@ final class ExchangeSender: Sendable {
     private let token: JobToken
     private let items = Mutex<[Item]>([])
 
-    // SAFETY: only the thread that writes uses it.
+    // SAFETY: only the writing thread uses it.
     private nonisolated(unsafe) let compressor = BatchCompressor()
 
-    /// Frames that are written at a time, at most.
+    /// The maximum number of frames in one write.
     private static let writtenCount = 64
 
-    /// `place`: Of this worker.
+    /// Creates a sender.
+    ///
+    /// `place` is the index of this worker.
     init(_ connection: any ExchangeConnection, region: RegionNumber, place: Int, token: JobToken) {
         self.connection = connection
         self.region = region
@@ -60,12 +62,12 @@ final class ExchangeSender: Sendable {
         self.send(self.frame(.taken, channel: channel, payloadBytes: byteCount))
     }
 
-    /// Sends the rows of a batch, which is the sender's from now on.
+    /// Sends the rows of a batch and takes ownership of it.
     func send(_ rows: SentRows, on channel: Int) {
         self.send(self.frame(.batch, channel: channel, payloadBytes: rows.batch.count), rows)
     }
 
-    /// Sends a frame, and the rows that it is the head of.
+    /// Sends a frame, followed by its rows if it has any.
     func send(_ frame: ExchangeFrame, _ rows: SentRows? = nil) {
         var frame = frame
         if let batch = rows?.batch {
@@ -76,7 +78,7 @@ final class ExchangeSender: Sendable {
             items.append(Item(frame: frame, rows: rows))
             return items.count == 1
         }
-        // Whoever finds others waiting knows that they are about to be written.
+        // If other items are queued, a write has already been scheduled.
         if isFirst { self.connection.schedule { self.write() } }
     }
 
@@ -86,7 +88,8 @@ final class ExchangeSender: Sendable {
             return items
         }
         let isSlow = self.connection.linkCost.map { $0 > CompressionChoice.fastCost } ?? false
-        // What is compressed goes alone: there is one buffer for it, and a slow link doesn't mind.
+        // Compressed frames are written one at a time: they share one buffer, and on a slow link the extra calls do not
+        // matter.
         let count = isSlow ? 1 : min(items.count, Self.writtenCount)
         unsafe withUnsafeTemporaryAllocation(byteCount: count * ExchangeFrame.byteCount, alignment: 16) { heads in
             for first in stride(from: 0, to: items.count, by: max(1, count)) {

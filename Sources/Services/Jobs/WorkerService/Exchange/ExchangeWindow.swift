@@ -1,24 +1,27 @@
 internal import Synchronization
 
-/// How much may be on its way on one channel between workers: in buffers of either side or of the kernel.
+/// The flow-control window of a channel between workers, which limits the bytes in the buffers of both sides and of the
+/// kernel.
 ///
-/// What the receiver's subtask takes is given back in quarters, so that few messages go the other way. Who sends can't know
-/// of the last one: it is as good as free.
+/// The receiver returns credit in quarters of the window, to keep the number of messages low. The sender cannot know
+/// whether the last quarter has been consumed, so it treats that quarter as free.
 struct ExchangeWindow: Hashable, Sendable {
     let byteCount: Int
 
-    /// What is given back at a time, at least.
+    /// The minimum credit that is returned at a time.
     var returnedBytes: Int { max(1, self.byteCount / 4) }
 
-    /// Whether so many bytes more may be sent: within the window, or alone where they are more than that.
+    /// Whether `byteCount` more bytes may be sent.
+    ///
+    /// They must fit in the window, or be sent alone if they exceed it.
     func hasRoom(for byteCount: Int, besides sentBytes: Int) -> Bool {
         sentBytes < self.returnedBytes || sentBytes + byteCount <= self.byteCount
     }
 }
 
-/// Gives back what was taken of a window.
+/// An accumulator that returns credit to the sender for the consumed part of a window.
 ///
-/// Isolation: the subtask that takes from the channel.
+/// Isolation: the subtask that consumes the channel.
 final class WindowReturn: Sendable {
     private let window: ExchangeWindow
     private let channel: Int

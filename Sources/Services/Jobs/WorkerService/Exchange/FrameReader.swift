@@ -2,32 +2,39 @@ internal import Compression
 internal import Environment
 internal import WireFormat
 
-/// Takes the bytes of a connection apart into frames, each with the rows that follow it.
+/// A parser that splits the bytes of a connection into frames and their rows.
 ///
-/// Rows go from their source into the batch that the subtask works on, but for a few that came with the head before them.
+/// Rows are read directly into the batch that the subtask processes, except for the few bytes that were read ahead with
+/// their header.
 ///
-/// Isolation: the thread that reads.
+/// Isolation: the reading thread.
 @safe
 struct FrameReader: ~Copyable {
     private let token: JobToken
 
-    /// Of the largest batch that is taken; none is allocated before that is known.
+    /// The maximum batch size, which is checked before a batch is allocated.
     private let batchBytesLimit: Int
 
-    /// What came behind the last frame, from `start` to `end`.
+    /// The read-ahead buffer.
+    ///
+    /// The bytes from `start` to `end` follow the last frame.
     private let ahead: UnsafeMutableRawBufferPointer
     private var start = 0
     private var end = 0
 
-    /// What comes now, and how much of it is there.
+    /// The frame that is being read.
+    ///
+    /// `filled` is the number of its bytes that have arrived.
     private var open: (frame: ExchangeFrame, batch: RecordBatch)?
     private var filled = 0
 
-    /// Of compressed rows: what came of them.
+    /// The buffer for incoming compressed rows.
     private var compressed = unsafe UnsafeMutableRawBufferPointer(start: nil, count: 0)
     private var decompressor: ZstdBlockDecompressor?
 
-    /// Enough for the heads of what has no rows; all that is more is copied twice.
+    /// The size of the read-ahead buffer.
+    ///
+    /// It is enough for the headers of frames without rows; any rows in it are copied twice.
     private static let aheadBytes = 4 << 10
 
     init(token: JobToken, batchBytesLimit: Int) {
@@ -41,13 +48,13 @@ struct FrameReader: ~Copyable {
         unsafe self.compressed.deallocate()
     }
 
-    /// Reads on.
+    /// Reads the next frame.
     ///
     /// - Parameters:
-    ///   - source: Where the bytes come from.
-    ///   - check: Is called with a frame before room is made for its rows.
-    /// - Returns: The next frame, or nil when the source has nothing more for now.
-    /// - Throws: What came is wrong, or the connection broke; nothing can be read behind it.
+    ///   - source: The source of the bytes.
+    ///   - check: Called with each frame before memory is allocated for its rows.
+    /// - Returns: The next frame, or nil if the source has no more data for now.
+    /// - Throws: An error if the data is invalid or the connection is lost. Nothing can be read afterwards.
     mutating func next(
         from source: any ByteSource,
         check: (ExchangeFrame) throws(ExchangeError) -> Void
@@ -76,7 +83,7 @@ struct FrameReader: ~Copyable {
         return (frame, batch)
     }
 
-    /// Has a whole head ahead; false where it isn't there.
+    /// Reads until the buffer holds a complete header, or returns false if none is available yet.
     private mutating func fillHead(from source: any ByteSource) throws(ExchangeError) -> Bool {
         while self.end - self.start < ExchangeFrame.byteCount {
             if self.start > 0 {
@@ -126,7 +133,7 @@ struct FrameReader: ~Copyable {
             self.filled += known
         }
         while self.filled < byteCount {
-            // Nothing is ahead any more.
+            // The read-ahead buffer is empty.
             (self.start, self.end) = (0, 0)
             let got = try unsafe self.read(UnsafeMutableRawBufferPointer(rebasing: rows[self.filled...]), from: source)
             guard got > 0 else { return false }
@@ -136,7 +143,7 @@ struct FrameReader: ~Copyable {
         return true
     }
 
-    /// Reads into `buffer`, and what is there behind it ahead.
+    /// Reads into `buffer`, and reads any further bytes into the read-ahead buffer.
     private func read(
         _ buffer: UnsafeMutableRawBufferPointer,
         from source: any ByteSource

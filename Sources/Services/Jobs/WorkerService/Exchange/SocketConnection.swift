@@ -2,11 +2,13 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// A connection over a socket of which one thread reads and another writes, without anything in between.
+/// A connection that uses a socket directly, with one thread for reading and one for writing.
 final class SocketConnection: ExchangeConnection, ByteSource {
     private let socket: StreamSocket
 
-    /// Starts when something is sent: a stranger gets no thread of it.
+    /// The writing thread.
+    ///
+    /// It starts on the first send, so that an unauthenticated peer does not get one.
     private let writer = Mutex<WorkThread?>(nil)
     private let gauge = Mutex(LinkGauge())
     private let clock = SystemMonotonicClock()
@@ -15,7 +17,7 @@ final class SocketConnection: ExchangeConnection, ByteSource {
         self.socket = socket
     }
 
-    /// The thread may wait for the socket.
+    /// Closes the socket, because the writing thread may be blocked on it.
     deinit { self.socket.close() }
 
     var peer: String { self.socket.peer }
@@ -34,7 +36,7 @@ final class SocketConnection: ExchangeConnection, ByteSource {
                 writer?.post(work)
             }
         } catch {
-            // Whoever reads learns that.
+            // The reading thread detects the closed socket.
             self.socket.close()
         }
     }
@@ -53,9 +55,9 @@ final class SocketConnection: ExchangeConnection, ByteSource {
     func close() { self.socket.close() }
 }
 
-/// The connections over sockets, each with a thread that reads.
+/// The set of direct socket connections, each with its own reading thread.
 ///
-/// Isolation: any thread; ``close()`` isn't on one of these.
+/// Isolation: any thread. ``close()`` must not be called from one of the reading threads.
 final class SocketThreads: Sendable {
     private final class Reader: Sendable {
         let socket: StreamSocket
@@ -73,19 +75,22 @@ final class SocketThreads: Sendable {
 
     private let state = Mutex(State())
 
-    /// Each of them takes two threads, whoever made it.
+    /// The maximum number of connections.
+    ///
+    /// Each takes two threads, whichever side opened it.
     private static let limit = 4_096
 
-    /// Until something is sent to it, a connection that others have made must say something so often: strangers keep no thread.
+    /// The read timeout of an incoming connection until this side has sent something, so that an unauthenticated peer
+    /// cannot hold a thread.
     private static let firstMilliseconds: Int64 = 10_000
 
-    /// Starts the threads of a connection; one too many is closed.
+    /// Starts the threads of a connection, or closes it if the limit has been reached.
     ///
     /// - Parameters:
-    ///   - socket: The connection's.
-    ///   - isServer: Whether the other side has made it, and so has something to say.
-    ///   - makeEnd: Says what is done with it.
-    ///   - fail: Is told where that comes to nothing.
+    ///   - socket: The socket of the connection.
+    ///   - isServer: Whether the peer opened the connection, and must therefore send first.
+    ///   - makeEnd: Creates the handler of the connection.
+    ///   - fail: Called if the connection cannot be served.
     func add(
         _ socket: StreamSocket,
         isServer: Bool,
@@ -125,7 +130,7 @@ final class SocketThreads: Sendable {
         self.state.withLock { $0.open[ObjectIdentifier(reader)] = nil }
     }
 
-    /// Ends all connections, and waits for their threads.
+    /// Closes all connections and waits for their threads.
     func close() {
         let open = self.state.withLock { state in
             state.isClosed = true

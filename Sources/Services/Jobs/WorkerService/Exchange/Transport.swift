@@ -6,7 +6,7 @@ internal import NIOPosix
 internal import Platform
 internal import SecureChannels
 
-/// Where the worker at a place takes connections of others.
+/// The address on which the worker with a given index accepts connections from other workers.
 package struct WorkerAddress: Hashable, Sendable {
     package let place: Int
     package let host: String
@@ -19,30 +19,35 @@ package struct WorkerAddress: Hashable, Sendable {
     }
 }
 
-/// Connections between the processes of a job: those with messages on one thread that only moves bytes, those with batches on
-/// threads of their own.
+/// The network transport between the processes of a job.
+///
+/// Connections for messages share one I/O thread. Connections for batches have their own threads.
 ///
 /// ## Order of calls
-/// ``close()`` last, not from the transport's own thread.
+/// Call ``close()`` last, and not from the transport's own thread.
 final class Transport: Sendable {
     private let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     private let security: NodeTLS?
     private let sockets = SocketThreads()
 
-    /// `security`: Of the node that this process works for; nil leaves connections open to who reads them on their way.
+    /// Creates a transport with the TLS configuration of the node that this process works for.
+    ///
+    /// With nil, connections are not encrypted.
     init(_ security: NodeTLS? = nil) {
         self.security = security
     }
 
-    /// Bytes read from a socket at a time.
+    /// The number of bytes read from a socket at a time.
     private static let readBytes = 256 << 10
 
-    /// After so long a machine that doesn't take what is sent to it is given up.
+    /// The timeout for a machine that does not accept the data sent to it.
     ///
-    /// That is also one whose process is stopped, once its buffers are full.
+    /// It also applies to a stopped process once its buffers are full.
     private static let silenceSeconds = 60
 
-    /// What all connections have: they end when the machine at the other end is gone, whether anything is sent or not.
+    /// The socket options of all connections.
+    ///
+    /// They end a connection if the remote machine disappears, even while it is idle.
     private static let options: [(ChannelOptions.Types.SocketOption, Int)] = [
         (.tcpOption(.tcp_nodelay), 1),
         (.socketOption(.so_keepalive), 1),
@@ -51,7 +56,9 @@ final class Transport: Sendable {
         (.tcpOption(NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)), 1_000 * silenceSeconds),
     ]
 
-    /// The one place where the handlers of a connection are put together.
+    /// Builds the handler pipeline.
+    ///
+    /// All connections use this function.
     private func build(
         _ channel: any Channel,
         isServer: Bool,
@@ -67,9 +74,9 @@ final class Transport: Sendable {
         }
     }
 
-    /// Takes connections with messages, each with an end of its own.
+    /// Accepts connections for messages, each with its own handler, and returns the port.
     ///
-    /// - Returns: The port, which the system chooses for 0.
+    /// For port 0, the system chooses one.
     func listen(
         on host: String,
         port: Int = 0,
@@ -97,7 +104,7 @@ final class Transport: Sendable {
         }
     }
 
-    /// Makes a connection for messages; `fail` is told if that can't be done.
+    /// Opens a connection for messages, and calls `fail` if that fails.
     func connect(
         to address: WorkerAddress,
         makeEnd: @escaping @Sendable () -> any ChannelHandler,
@@ -118,9 +125,9 @@ final class Transport: Sendable {
 
     // MARK: Batches
 
-    /// Takes connections with batches; `makeEnd` says what is done with each.
+    /// Accepts connections for batches, and returns the port that the system chose.
     ///
-    /// - Returns: The port, which the system chooses.
+    /// `makeEnd` creates the handler of each connection.
     func listen(
         on host: String,
         makeEnd: @escaping @Sendable () -> any ConnectionEnd
@@ -128,14 +135,16 @@ final class Transport: Sendable {
         try self.listen(on: host, port: 0) { self.build($0, isServer: true, makeEnd, fail: { _ in }) }
     }
 
-    /// Makes a connection for batches; `fail` is told if that can't be done.
+    /// Opens a connection for batches, and calls `fail` if that fails.
     func connect(
         to address: WorkerAddress,
         makeEnd: @escaping @Sendable () -> any ConnectionEnd,
         fail: @escaping @Sendable (any Error) -> Void
     ) { self.connect(to: address, fail: fail) { self.build($0, isServer: false, makeEnd, fail: fail) } }
 
-    /// Only what is secured needs the channel: threads move more bytes through the socket itself.
+    /// Builds a connection for batches.
+    ///
+    /// Only TLS needs the channel; otherwise threads use the socket directly, which is faster.
     private func build(
         _ channel: any Channel,
         isServer: Bool,
@@ -157,26 +166,26 @@ final class Transport: Sendable {
         }
     }
 
-    /// Calls `body` on the transport's thread again and again.
+    /// Calls `body` periodically on the transport's thread.
     func every(milliseconds: Int64, _ body: @escaping @Sendable () -> Void) {
         let period = TimeAmount.milliseconds(milliseconds)
         self.group.next().scheduleRepeatedTask(initialDelay: period, delay: period) { _ in body() }
     }
 
-    /// Calls `body` on the transport's thread after so much time, unless it is closed before.
+    /// Calls `body` on the transport's thread after a delay, unless the transport is closed first.
     func after(milliseconds: Int64, _ body: @escaping @Sendable () -> Void) {
         self.group.next().scheduleTask(in: .milliseconds(milliseconds), body)
     }
 
-    /// Ends all connections and the threads.
+    /// Closes all connections and stops the threads.
     func close() {
         self.sockets.close()
-        // It fails only where it was closed before.
+        // Shutting down fails only if the group has already been shut down.
         try? self.group.syncShutdownGracefully()
     }
 }
 
-/// Takes the socket of a connection away from its channel as soon as it is connected, before anything is read.
+/// A handler that takes the socket from a channel as soon as it is connected, before anything is read.
 ///
 /// Isolation: the transport's thread.
 private final class SocketHandOver: ChannelInboundHandler {
@@ -194,7 +203,7 @@ private final class SocketHandOver: ChannelInboundHandler {
         }
         let peer = context.remoteAddress.map { "\($0)" } ?? "somebody"
         self.take(copy.flatMap { $0 < 0 ? nil : StreamSocket(adopting: $0, peer: peer) })
-        // That closes its own descriptor: the connection goes on with the copy.
+        // This closes only the channel's descriptor. The connection stays open through the duplicate.
         context.close(promise: nil)
     }
 }

@@ -1,23 +1,24 @@
 internal import Platform
 
-/// The sending end of a channel to another process: what is on its way is at most the window that the other side has promised, and
-/// what is larger than that goes alone.
+/// The flow-control state of the sending end of a channel to another process.
+///
+/// The data in flight is limited to the window that the receiver has granted, and anything larger is sent alone.
 ///
 /// Isolation: its owner's lock.
 struct WindowedChannel {
-    /// Nil until the other side has promised one.
+    /// The window, or nil until the receiver has granted one.
     private var window: ExchangeWindow?
     private var sentBytes = 0
 
-    /// Producers that were refused, once each.
+    /// The producers that were rejected, each listed once.
     private var waiting: [Wakeup] = []
 
-    /// Nil before the connection is there, and when it is broken.
+    /// The sender, or nil before the connection is open and after it is lost.
     private(set) var sender: ExchangeSender?
 
-    /// Room in the window is taken, where there is some; otherwise `producer` waits.
+    /// Reserves `byteCount` bytes of the window and returns the sender.
     ///
-    /// - Returns: The sender that takes so many bytes.
+    /// If there is no space, registers `producer` as waiting and returns nil.
     mutating func sender(for byteCount: Int, producer: Wakeup) -> ExchangeSender? {
         guard let sender, let window, window.hasRoom(for: byteCount, besides: self.sentBytes) else {
             if !self.waiting.contains(where: { $0 === producer }) { self.waiting.append(producer) }
@@ -27,26 +28,26 @@ struct WindowedChannel {
         return sender
     }
 
-    /// So much is sent without asking.
+    /// Counts bytes that are sent without checking the window.
     mutating func add(byteCount: Int) { self.sentBytes += byteCount }
 
     mutating func attach(_ sender: ExchangeSender) { self.sender = sender }
 
-    /// The connection is broken: nobody is given room any more.
+    /// Detaches the sender after the connection is lost, so that all further reservations fail.
     mutating func detach() { self.sender = nil }
 
     mutating func promise(_ window: ExchangeWindow) { self.window = window }
 
-    /// The other side's subtask has taken so much.
+    /// Records that the receiving subtask has consumed `byteCount` bytes.
     ///
-    /// - Returns: False where it wasn't sent.
+    /// Returns false if that is more than was sent.
     mutating func take(byteCount: Int) -> Bool {
         guard byteCount <= self.sentBytes else { return false }
         self.sentBytes -= byteCount
         return true
     }
 
-    /// The producers to be rung, now that something has changed.
+    /// Removes and returns the producers to wake after a state change.
     mutating func takeWaiting() -> [Wakeup] {
         defer { self.waiting = [] }
         return self.waiting

@@ -1,10 +1,12 @@
 internal import Engine
 
 extension InferringSource {
-    /// The evidence travels as a parameter that no program can name, so that workers of the previous release ignore it.
+    /// The name of the parameter that carries the evidence.
+    ///
+    /// No program can use this name, so workers of the previous release ignore it.
     private static let parameterName = "\u{0}column-evidence"
 
-    /// Adds the evidence to what the workers of the job are told.
+    /// Adds the evidence to the job description that is sent to the workers.
     package func share(in description: inout JobDescription) {
         guard let bytes = self.evidence?.bytes else { return }
         description.parameters[Self.parameterName] = String(String.UnicodeScalarView(bytes.map { Unicode.Scalar($0) }))

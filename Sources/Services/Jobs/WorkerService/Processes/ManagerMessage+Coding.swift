@@ -74,10 +74,10 @@ extension ManagerMessage {
 }
 
 extension JobDescription {
-    /// By what the readers of a job find output that others have stored: those that make the same of the same input have the
-    /// same key, however many workers there are.
+    /// Returns the key by which a job's readers find output that other readers have stored.
     ///
-    /// A key that a job has already makes it different from all others.
+    /// Jobs that compute the same output from the same input have the same key, regardless of the number of workers. A
+    /// key that is already set in the description makes the result unique.
     package func outputKey(reading splits: [Split]) -> String {
         var same = JobDescription()
         same.source = self.source
@@ -96,7 +96,7 @@ extension JobDescription {
         return String(hash.finish().prefix(Self.outputKeyCount))
     }
 
-    /// Hexadecimal digits: 128 bits.
+    /// The number of hexadecimal digits in a key, which is 128 bits.
     private static let outputKeyCount = 32
 
     fileprivate func write(to writer: inout MessageWriter) {
@@ -127,7 +127,9 @@ extension JobDescription {
         writer.write(self.deadLetterTicket) { ticket, writer in writer.write(ticket) }
     }
 
-    /// More threads or subtasks than any machine has use for: they are allocated before anything runs.
+    /// The upper limit for thread and subtask counts.
+    ///
+    /// It exceeds what any machine can use, and is needed because they are allocated up front.
     private static let countLimit = 65_536
 
     fileprivate init(from reader: inout MessageReader) throws(MessageError) {
@@ -230,7 +232,7 @@ extension SubtaskAttempt {
 }
 
 extension [Split] {
-    /// The same for the same splits in the same order.
+    /// A hash that is equal for the same splits in the same order.
     package var digest: UInt64 {
         var writer = MessageWriter()
         writer.write(self) { split, writer in split.write(to: &writer) }

@@ -1,9 +1,11 @@
 internal import NIOCore
 internal import WireFormat
 
-/// One side of the connection between a job's manager and one of its workers: whole messages behind their length.
+/// One side of the connection between a job's manager and a worker.
 ///
-/// Isolation: any thread sends; messages of one thread come in their order.
+/// It sends length-prefixed messages.
+///
+/// Isolation: any thread may send. Messages from one thread arrive in order.
 final class MessageLink: Sendable {
     private let channel: any Channel
 
@@ -14,7 +16,7 @@ final class MessageLink: Sendable {
     func send(_ bytes: [UInt8]) { self.send(bytes, nil) }
 
     private func send(_ bytes: [UInt8], _ promise: EventLoopPromise<Void>?) {
-        // Through the queue of the transport's thread also from there, so that nothing overtakes.
+        // Always use the queue of the transport's thread, even on that thread, to preserve the order of messages.
         self.channel.eventLoop.execute {
             var buffer = self.channel.allocator.buffer(capacity: bytes.count + 4)
             buffer.writeInteger(UInt32(bytes.count), endianness: .little)
@@ -23,9 +25,9 @@ final class MessageLink: Sendable {
         }
     }
 
-    /// Sends, and returns when the system has taken the message; not for the transport's thread.
+    /// Sends a message and waits until the operating system has accepted it.
     ///
-    /// - Returns: False where the connection has ended.
+    /// Returns false if the connection has ended. Do not call this on the transport's thread.
     func sendAndWait(_ bytes: [UInt8]) -> Bool {
         let promise = self.channel.eventLoop.makePromise(of: Void.self)
         self.send(bytes, promise)
@@ -34,7 +36,7 @@ final class MessageLink: Sendable {
 
     func close() { self.channel.close(promise: nil) }
 
-    /// Where the other side is.
+    /// The host of the peer.
     var host: String { self.channel.remoteAddress?.ipAddress ?? "127.0.0.1" }
 }
 
@@ -44,38 +46,42 @@ extension MessageLink: ManagerWay {
     func sendAndWait(_ message: WorkerMessage) { _ = self.sendAndWait(message.bytes) }
 }
 
-/// Puts messages together from what a socket gives.
+/// A handler that assembles messages from the bytes of a socket.
 ///
-/// The side that connected sends an empty message each second, so that the other can tell one that is frozen, or cut off, from
-/// one that has nothing to say. Nobody judges the manager so: it may be stopped for a while, and go on.
+/// The connecting side sends an empty message every second as a heartbeat, so that the other side can distinguish a
+/// frozen or unreachable peer from an idle one. The manager is not monitored in this way, because it may be paused for
+/// a while and then resume.
 ///
 /// Isolation: the transport's thread.
 final class MessageAssembler: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
 
-    /// What is done with messages.
+    /// The callbacks of a connection.
     struct Receiver {
-        /// Called first.
+        /// Called first, when the connection is open.
         let open: (MessageLink) -> Void
-        /// Takes one message; what it throws ends the connection.
+        /// Called with each message.
+        ///
+        /// If it throws, the connection is closed.
         let take: ([UInt8]) throws -> Void
-        /// The connection has ended, for this reason: called once.
+        /// Called once with the reason when the connection has ended.
         let close: (String) -> Void
     }
 
-    /// Of the first message: strangers aren't given more room.
+    /// The size limit of the first message, which comes from a peer that is not authenticated yet.
     private static let firstBytesLimit = 256
 
-    /// Of all others.
+    /// The size limit of all other messages.
     ///
-    /// A program has at most 16 MiB; what its lambdas captured may be larger.
+    /// A program has at most 16 MiB, but the values that its lambdas captured may be larger.
     static let bytesLimit = 512 << 20
 
     private static let beat = TimeAmount.seconds(1)
 
-    /// Beats without a byte after which the other side is given up.
+    /// The number of heartbeat intervals without data after which the peer is considered lost.
     ///
-    /// They are counted, and time isn't: to a process that was stopped itself all others seem silent.
+    /// Intervals are counted instead of time, because all peers would appear silent to a process that was itself
+    /// paused.
     private static let silenceLimit = 15
 
     private let isFirstLimited: Bool
@@ -86,7 +92,9 @@ final class MessageAssembler: ChannelInboundHandler {
     private var messageCount = 0
     private var reason: String?
 
-    /// `isFirstLimited`: Whether the other side must say who it is first.
+    /// Creates a handler.
+    ///
+    /// `isFirstLimited` indicates that the peer must identify itself in its first message.
     init(isFirstLimited: Bool, _ receiver: Receiver) {
         self.isFirstLimited = isFirstLimited
         self.receiver = receiver

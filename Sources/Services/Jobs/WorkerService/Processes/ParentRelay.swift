@@ -2,7 +2,7 @@ package import Environment
 internal import Synchronization
 internal import WireFormat
 
-/// Where a worker reaches the process that started it, on the loopback interface.
+/// The loopback address at which a worker reaches the process that started it.
 package struct ParentAddress: Hashable, Sendable {
     let port: Int
     let token: JobToken
@@ -24,23 +24,27 @@ package struct ParentAddress: Hashable, Sendable {
     }
 }
 
-/// Serves requests of the workers that this process starts, without interpreting them.
+/// A listener that serves requests from the workers that this process starts, without interpreting them.
 ///
 /// The first message of a connection is the token. Every later message is a number and a request, and its response has
 /// the same number. A worker's threads wait for their responses, which bounds the requests in flight.
 package final class ParentListener: Sendable {
-    /// Is called on the transport's thread, and may respond later from any thread.
+    /// A request handler.
+    ///
+    /// It is called on the transport's thread, and may respond later from any thread.
     package typealias Serve = @Sendable (_ request: [UInt8], _ respond: @escaping @Sendable ([UInt8]) -> Void) -> Void
 
     package let address: ParentAddress
     private let transport: Transport
     private let gate = Gate()
 
-    /// Keeps late responses away from a transport that has been closed.
+    /// A flag that keeps late responses away from a closed transport.
     private final class Gate: Sendable {
         let isOpen = Mutex(true)
     }
 
+    /// The state of one connection.
+    ///
     /// Isolation: the transport's thread.
     private final class Connection {
         var link: MessageLink?
@@ -84,9 +88,11 @@ package final class ParentListener: Sendable {
     }
 }
 
-/// A worker's connection to a ``ParentListener``, which is opened on demand and again after it has ended.
+/// A worker's connection to a ``ParentListener``.
 ///
-/// Isolation: any thread. It lasts as long as the process.
+/// It is opened on demand and reopened after it has ended.
+///
+/// Isolation: any thread. The link lives as long as the process.
 package final class ParentLink: Sendable {
     private struct State {
         var link: MessageLink?
@@ -102,6 +108,8 @@ package final class ParentLink: Sendable {
 
     package init(_ address: ParentAddress) { self.address = address }
 
+    /// Sends a request.
+    ///
     /// `receive` is called once on the transport's thread, with nil if the connection ends before the response.
     package func send(_ request: [UInt8], receive: @escaping @Sendable ([UInt8]?) -> Void) {
         let connects = self.state.withLock { state in

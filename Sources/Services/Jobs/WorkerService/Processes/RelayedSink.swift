@@ -1,23 +1,23 @@
 package import ConnectorKit
 
-/// Whole records of a part that the job's manager will write, since its worker can't.
+/// A chunk of complete records for an output part that the job's manager writes because the worker cannot.
 package struct RelayedPiece: Hashable, Sendable {
     package let partition: Int
     package let attempt: Int
     package let content: SinkContent
     package let bytes: [UInt8]
 
-    /// Whether they are for where the job puts what it can't read.
+    /// Whether the records belong to the job's dead-letter sink.
     package var areDeadLetters = false
 
     private static let tokenPrefix = "relayed "
 
-    /// What the part is called until it is written.
+    /// The token that identifies the part until it is written.
     package var token: String { Self.token(partition: self.partition, attempt: self.attempt) }
 
     static func token(partition: Int, attempt: Int) -> String { "\(Self.tokenPrefix)\(partition).\(attempt)" }
 
-    /// Whether a part was sent, and not written by its worker.
+    /// Whether a token identifies a relayed part, as opposed to one that its worker wrote.
     package static func isToken(_ token: String) -> Bool { token.hasPrefix(Self.tokenPrefix) }
 
     package init(partition: Int, attempt: Int, content: SinkContent, bytes: [UInt8]) {
@@ -28,12 +28,13 @@ package struct RelayedPiece: Hashable, Sendable {
     }
 }
 
-/// Stands for a sink that this worker can't write to, such as standard output, or a directory that it doesn't see: parts are sent
-/// to the job's manager.
+/// A proxy that sends parts to the job's manager in place of a sink that this worker cannot write to, such as standard
+/// output or an inaccessible directory.
 struct RelayedSink: Sink {
     let summary: String
 
-    /// Sends a piece, and returns when it is on its way: a writer never has more than one waiting.
+    /// A function that sends a chunk and returns once it is in transit, so that a writer never has more than one
+    /// pending.
     let send: @Sendable (RelayedPiece) throws(ConnectorError) -> Void
 
     func prepare() throws(ConnectorError) {}
@@ -48,7 +49,7 @@ struct RelayedSink: Sink {
 }
 
 private final class RelayedWriter: SinkWriter {
-    /// Bytes collected before they are sent.
+    /// The number of bytes that are buffered before they are sent.
     private static let bufferLimit = 256 << 10
 
     private let sink: RelayedSink
@@ -85,6 +86,8 @@ private final class RelayedWriter: SinkWriter {
         return SinkPart(partition: self.partition, attempt: self.attempt, bytes: self.byteCount, token: token)
     }
 
-    /// What was sent is never committed.
+    /// Drops the buffer.
+    ///
+    /// The data that was already sent is never committed.
     func discard() { self.buffer = [] }
 }

@@ -8,15 +8,15 @@ internal import WireFormat
 /// The manager's side of the connections to the workers of one job.
 ///
 /// ## Order of calls
-/// `listen` once, ``close()`` last. Closures are called on the transport's thread, and return at once.
+/// Call `listen` once, and ``close()`` last. The closures are called on the transport's thread and must not block.
 package final class WorkerListener: Sendable {
-    /// What is done with workers.
+    /// The callbacks for worker connections.
     package struct Events: Sendable {
-        /// A worker has sent a message; its first, `join`, isn't passed on: it has been answered already.
+        /// Called with each message from a worker, except the initial `join`, which the listener handles itself.
         package let receive: @Sendable (WorkerMessage, WorkerID) -> Void
-        /// The connection of a worker has ended, for this reason.
+        /// Called with the reason when the connection of a worker has ended.
         package let lose: @Sendable (WorkerID, String) -> Void
-        /// For people.
+        /// Logs a human-readable message.
         package let note: @Sendable (String) -> Void
 
         package init(
@@ -33,7 +33,7 @@ package final class WorkerListener: Sendable {
     private struct Member {
         let link: MessageLink
 
-        /// Where other workers reach it.
+        /// The host at which other workers reach this worker.
         let host: String
         let port: Int
     }
@@ -44,9 +44,9 @@ package final class WorkerListener: Sendable {
     private let description: [UInt8]
     private let members = Mutex<[WorkerID: Member]>([:])
 
-    /// Takes connections of workers that know the token, and sends each what it has to know of its job.
+    /// Creates a listener that accepts workers that know the token, and sends each of them the job's description.
     ///
-    /// `security` is that of this node, where its cluster has any.
+    /// `security` is this node's TLS configuration, if the cluster has one.
     package init(token: JobToken, description: JobDescription, security: NodeTLS?, events: Events) {
         self.transport = Transport(security)
         self.token = token
@@ -54,9 +54,7 @@ package final class WorkerListener: Sendable {
         self.description = ManagerMessage.job(description).bytes
     }
 
-    /// Begins to take connections.
-    ///
-    /// - Returns: The port for them.
+    /// Starts accepting connections and returns the port.
     package func listen(on host: String) throws(EnvironmentError) -> Int {
         try self.transport.listen(on: host) { self.makeInput() }
     }
@@ -65,16 +63,16 @@ package final class WorkerListener: Sendable {
         self.members.withLock { $0[worker]?.link }?.send(message.bytes)
     }
 
-    /// Where a worker takes connections of others; nil: it isn't connected.
+    /// Returns the address on which a worker accepts connections from other workers, or nil if it is not connected.
     package func address(of worker: WorkerID) -> WorkerAddress? {
         self.members.withLock { $0[worker] }.map { member in
             WorkerAddress(place: worker.place, host: member.host, port: member.port)
         }
     }
 
-    /// Ends all connections.
+    /// Closes all connections.
     package func close() {
-        // Whoever still sends something finds nobody.
+        // Messages that are sent after this are dropped.
         self.members.withLock { $0 = [:] }
         self.transport.close()
     }
@@ -115,7 +113,7 @@ package final class WorkerListener: Sendable {
     }
 }
 
-/// One connection, before and after it is known whose it is.
+/// The state of one connection, before and after its worker is identified.
 ///
 /// Isolation: the transport's thread.
 private final class WorkerConnection {

@@ -4,7 +4,9 @@ internal import CoreTypes
 package import WireFormat
 
 extension WorkerMessage {
-    /// Grows with every change of a message: the two sides must be the same there.
+    /// The protocol version, which increases with every change to a message.
+    ///
+    /// Both sides must have the same version.
     static let version: UInt16 = 8
 
     private enum Tag: UInt8 {

@@ -2,96 +2,111 @@ package import ConnectorKit
 package import JobsCore
 package import CoreTypes
 
-/// What a worker process needs to know of its job, beside what it is told while it runs.
+/// The static information that a worker process needs about its job.
 package struct JobDescription: Hashable, Sendable {
-    /// The program, as messages call it, and its text.
+    /// The name by which messages refer to the program.
+    ///
+    /// `source` is its text.
     package var sourceName = ""
     package var source: [UInt8] = []
 
-    /// The job among those that it defines, and its options as they were evaluated.
+    /// The name of the job within the program.
+    ///
+    /// `optionValues` holds its evaluated options.
     package var jobName = ""
     package var optionValues: [UInt8] = []
     package var parameters: [String: String] = [:]
 
-    /// The rules of the time zones that it may ask for.
+    /// The rules of the time zones that the job may use.
     package var timeZones: [String: [UInt8]] = [:]
 
-    /// How it is planned: the same everywhere, so that all workers have the same stages.
+    /// The planning settings.
+    ///
+    /// They are the same on all workers, so that all of them build the same stages.
     package var parallelism = 1
     package var memoryBytes: Int64 = 0
     package var tableBytes: Int64?
     package var kernelsEnabled = true
 
-    /// What one record may cost.
+    /// The step and memory limits for processing one record.
     package var recordSteps = 0
     package var recordMemoryBytes = 0
 
-    /// Threads of each worker.
+    /// The number of threads of each worker.
     package var threadCount = 1
     package var spillDirectory = ""
 
-    /// Where readers store what they make, and what the names of its files begin with.
+    /// The directory in which readers store their output.
+    ///
+    /// `outputKey` is the prefix of the file names.
     package var outputDirectory = ""
     package var outputKey = ""
 
-    /// How long they wait where there is no room for that.
+    /// The time for which readers wait if the disk is full.
     package var spaceMilliseconds: Int64 = 0
 
-    /// By what the sinks of workers find the one that commits; nil where only the manager can write.
+    /// The ticket by which the workers' sinks find the committing sink, or nil if only the manager can write.
     package var sinkTicket: String?
     package var deadLetterTicket: String?
 
     package init() {}
 }
 
-/// What a job's manager tells one of its workers.
+/// A message from a job's manager to one of its workers.
 package enum ManagerMessage: Hashable, Sendable {
-    /// The first; answered by `ready` or `refused`.
+    /// The first message.
+    ///
+    /// The reply is `ready` or `refused`.
     case job(JobDescription)
-    /// Open this worker's end of a region; answered by `opened`.
+    /// Open this worker's end of a region, then reply with `opened`.
     case open(ExchangePlan, [SubtaskAttempt])
     case begin(RegionNumber)
-    /// Where `isWatched`, a worker was lost at one of them: this one says how far it is before it goes on.
+    /// Read these splits.
+    ///
+    /// `isWatched` means that a worker was lost on one of them, so this worker reports its position before each block.
     case assign([Split], to: SubtaskAttempt, isWatched: Bool)
     case noMoreSplits(SubtaskAttempt)
-    /// Store what was made since the last time; answered by `stored`.
+    /// Store the output produced since the previous store, then reply with `stored`.
     case store(SubtaskAttempt)
-    /// Stop these.
+    /// Stop these attempts.
     case cancel([SubtaskAttempt])
-    /// Remove all stored output: the job has what it wanted of it.
+    /// Remove all stored output, which the job no longer needs.
     case removeOutputs
-    /// To one that runs subtasks of a stream.
+    /// A command for a worker that runs subtasks of a stream.
     case stream(StreamOrder)
 }
 
-/// What a worker tells its job's manager.
+/// A message from a worker to its job's manager.
 package enum WorkerMessage: Hashable, Sendable {
-    /// The first: who it is, and where it takes connections of other workers.
+    /// The first message, with the worker's identity and the address on which it accepts connections from other
+    /// workers.
     case join(token: JobToken, worker: WorkerID, host: String, port: Int)
-    /// It can run the job, and has found this output of an earlier worker.
+    /// The worker can run the job, and has found these outputs of earlier workers.
     case ready([StoredOutput])
-    /// It can't run the job, for this reason.
+    /// The worker cannot run the job, for this reason.
     case refused(String)
     case opened(RegionNumber)
-    /// What subtasks report: only inputs about attempts.
+    /// A report from a subtask.
+    ///
+    /// Only inputs about attempts are allowed.
     case report(BatchCoordinator.Input)
     case stored(StoredOutput, by: SubtaskAttempt)
-    /// Stored output can't be read.
+    /// A stored output cannot be read.
     case lost(ShuffleOutput.ID, JobFailure)
-    /// A subtask is about to work on the records of a split from this byte on.
+    /// A subtask is about to process a split from this byte offset.
     case reading(SplitID, from: Int64)
     case output(SubtaskAttempt, SubtaskResult)
     /// Records for a sink that only the manager can write to.
     case piece(RelayedPiece)
-    /// What attempts have done so far, where that has changed.
+    /// The metrics of the attempts whose metrics have changed.
     case figures([SubtaskFigures])
-    /// For people.
+    /// A human-readable log message.
     case note(String)
-    /// From one that runs subtasks of a stream.
+    /// An event from a worker that runs subtasks of a stream.
     case stream(StreamNews)
 }
 
-/// What an attempt has done so far.
+/// The current metrics of an attempt.
 package struct SubtaskFigures: Hashable, Sendable {
     package let attempt: SubtaskAttempt
     package let figures: WorkFigures
@@ -102,7 +117,9 @@ package struct SubtaskFigures: Hashable, Sendable {
     }
 }
 
-/// What is sent of a ``SubtaskOutput``: records that were left out by place and reason, without their bytes.
+/// The wire form of a ``SubtaskOutput``.
+///
+/// Rejected records are sent with their location and reason, but without their bytes.
 package struct SubtaskResult: Hashable, Sendable {
     package struct Rejection: Hashable, Sendable {
         package let resource: String

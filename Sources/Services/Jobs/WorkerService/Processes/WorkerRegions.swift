@@ -7,10 +7,10 @@ internal import JobsCore
 internal import Platform
 internal import Synchronization
 
-/// What one worker of a job runs, and what it has told the job's manager of that.
+/// The regions that one worker of a job runs, and the progress that it has reported to the job's manager.
 ///
-/// It is the same in a process of its own (``WorkerSession``) and in a simulation (``SteppedWorker``), which differ in their
-/// ``RegionHost``.
+/// A worker process (``WorkerSession``) and a simulated worker (``SteppedWorker``) both use this class, and differ in
+/// their ``RegionHost``.
 ///
 /// Isolation: any thread.
 final class WorkerRegions<Links: RegionLinks>: Sendable {
@@ -20,7 +20,7 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         let worker: Worker
         let links: Links
 
-        /// Whether nobody wants anything of it any more, when the next region with an exchange begins.
+        /// Whether the region can be discarded when the next region with an exchange starts.
         var isOver: Bool { self.worker.isOver || (!self.plan.consumers.isEmpty && !self.worker.hasStarted) }
     }
 
@@ -30,10 +30,10 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         var counters: [SubtaskAttempt: WorkerCounters] = [:]
         var reported: [SubtaskAttempt: WorkFigures] = [:]
 
-        /// What was done for output that is stored: told with that.
+        /// The metrics of the work for stored outputs, which were reported with those outputs.
         var stored: [SubtaskAttempt: WorkFigures] = [:]
 
-        /// Splits at which a worker was lost.
+        /// The splits on which a worker was lost.
         var watched: Set<SplitID> = []
     }
 
@@ -48,15 +48,15 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         self.manager = manager
     }
 
-    /// This worker's end of a region; nil where it has none.
+    /// Returns this worker's end of a region, or nil if it has none.
     func links(of region: RegionNumber) -> Links? { self.state.withLock { $0.regions[region]?.links } }
 
-    /// Those of all regions, in the order of their numbers.
+    /// The links of all regions, in region order.
     var links: [Links] {
         self.state.withLock { state in state.regions.sorted { $0.key < $1.key }.map(\.value.links) }
     }
 
-    /// Gives everything up that still runs.
+    /// Aborts everything that is still running.
     func end() {
         let regions = self.state.withLock { state in
             defer { state.regions = [:] }
@@ -66,7 +66,7 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
         for region in regions { region.worker.join() }
     }
 
-    /// Tells what subtasks have done since the last time.
+    /// Sends the metrics that have changed since the last report.
     func sendFigures() {
         self.state.withLock { state in
             var changed: [SubtaskFigures] = []
@@ -75,16 +75,16 @@ final class WorkerRegions<Links: RegionLinks>: Sendable {
                 guard state.reported.updateValue(figures, forKey: attempt) != figures else { continue }
                 changed.append(SubtaskFigures(attempt: attempt, figures: figures))
             }
-            // Under the lock, so that no older figures come behind newer ones.
+            // Send under the lock, so that older metrics never follow newer ones.
             if !changed.isEmpty { self.manager.send(.figures(changed)) }
         }
     }
 }
 
-// MARK: What the manager says
+// MARK: Messages from the manager
 
 extension WorkerRegions {
-    /// Does what a worker of a batch job is told, once it knows the job.
+    /// Executes a message for the worker of a batch job, once the job is known.
     func take<Host: RegionHost>(_ message: ManagerMessage, by host: Host) throws(ExchangeError)
     where Host.Links == Links {
         switch message {
@@ -109,7 +109,9 @@ extension WorkerRegions {
         region?.worker.post(message, to: attempt.subtask)
     }
 
-    /// Makes this worker's end of a region: nothing runs yet, but others may connect.
+    /// Creates this worker's end of a region without starting it.
+    ///
+    /// Other workers may connect from then on.
     private func open<Host: RegionHost>(
         _ plan: ExchangePlan,
         _ attempts: [SubtaskAttempt],
@@ -141,7 +143,9 @@ extension WorkerRegions {
         self.manager.send(.opened(plan.region))
     }
 
-    /// Ends what nobody needs of earlier regions: subtasks that still run have everything that was sent to them.
+    /// Releases the parts of earlier regions that are no longer needed.
+    ///
+    /// Subtasks that are still running have received all of their input.
     private func closeRuns() {
         let over = self.state.withLock { state in
             for region in state.regions.values { region.worker.stopServing() }
@@ -171,13 +175,15 @@ extension WorkerRegions {
     private func begin<Host: RegionHost>(_ number: RegionNumber, by host: Host) throws(ExchangeError)
     where Host.Links == Links {
         guard let region = self.state.withLock({ $0.regions[number] }) else { throw .unknownRegion(number) }
-        // One that was stopped before has only said so.
+        // A region that was cancelled earlier has already been started, only to report the cancellation.
         guard !region.worker.hasStarted else { return }
         host.connect(region.links)
         self.start(region, by: host)
     }
 
-    /// Has the subtasks of a region begin; where it was cancelled before, they only say so.
+    /// Starts the subtasks of a region.
+    ///
+    /// Subtasks that have been cancelled only report that.
     private func start<Host: RegionHost>(_ region: Region, by host: Host) where Host.Links == Links {
         do {
             try host.start(region.worker)
@@ -191,7 +197,7 @@ extension WorkerRegions {
         for (_, region) in self.state.withLock({ $0.regions }).sorted(by: { $0.key < $1.key }) {
             let meant = region.attempts.filter { attempts.contains($0) }
             for attempt in meant { region.worker.cancel(attempt.subtask) }
-            // What hasn't begun only says that it has stopped.
+            // Start a region that has not started yet, so that its subtasks report their cancellation.
             guard !meant.isEmpty, !region.worker.hasStarted else { continue }
             region.worker.stopServing()
             self.start(region, by: host)
@@ -199,17 +205,17 @@ extension WorkerRegions {
     }
 }
 
-// MARK: What subtasks say
+// MARK: Reports from subtasks
 
 extension WorkerRegions: WorkerReport {
     func report(_ input: BatchCoordinator.Input) {
-        // Before a subtask is over all of its figures are known.
+        // The manager must have a subtask's final metrics before it learns that the subtask has finished.
         if case .subtaskFinished = input { self.sendFigures() }
         self.manager.send(.report(input))
     }
 
     func willRead(_ split: SplitID, from offset: Int64, by attempt: SubtaskAttempt) {
-        // Only where a worker was lost before is it worth waiting until the manager is certain to learn it.
+        // Waiting for guaranteed delivery is worthwhile only for splits on which a worker has been lost before.
         guard self.state.withLock({ $0.watched.contains(split) }) else { return }
         self.manager.sendAndWait(.reading(split, from: offset))
     }
@@ -217,7 +223,7 @@ extension WorkerRegions: WorkerReport {
     func store(_ output: StoredOutput, of attempt: SubtaskAttempt) {
         self.state.withLock { state in
             state.stored[attempt] = WorkFigures.sum(of: [state.stored[attempt] ?? WorkFigures(), output.figures])
-            // Under the lock, so that no figures come behind it which are counted in it.
+            // Send under the lock, so that no later report repeats metrics that this output already includes.
             state.reported[attempt] = WorkFigures()
             self.manager.send(.stored(output, by: attempt))
         }

@@ -10,23 +10,24 @@ package import SecureChannels
 internal import Synchronization
 internal import WireFormat
 
-/// What a worker process runs, once it knows its job.
+/// A compiled batch job with the resources that a worker process needs to run it.
 package struct PreparedJob: Sendable {
     package let job: CompiledJob
     package fileprivate(set) var endpoints: WorkerEndpoints
 
-    /// Where readers store what they make for subtasks behind a shuffle.
+    /// The store for the output that readers produce for downstream subtasks.
     package let outputs: OutputStore
     package let threadCount: Int
 
-    /// Of the largest record, with its key.
+    /// The maximum size of a record, including its key.
     package let recordBytesLimit: Int
 
-    /// What this process can't write itself: the job's manager does.
+    /// Whether the output, and likewise the dead letters, must be relayed to the job's manager because this process
+    /// cannot write them.
     package var relaysOutput = false
     package var relaysDeadLetters = false
 
-    /// Turns an engine's error into what people read.
+    /// A function that converts an engine error into a human-readable failure.
     package let failure: @Sendable (EngineError) -> JobFailure
 
     package init(
@@ -46,13 +47,13 @@ package struct PreparedJob: Sendable {
     }
 }
 
-/// What a worker process makes of what it is told.
+/// The work that a worker process has prepared from a job description.
 package enum PreparedWork: Sendable {
     case job(PreparedJob)
     case stream(PreparedStream)
 }
 
-/// Why a worker can't run a job, for people.
+/// A human-readable reason why a worker cannot run a job.
 package struct WorkerRefusal: Error, Sendable {
     package let reason: String
 
@@ -61,22 +62,22 @@ package struct WorkerRefusal: Error, Sendable {
     }
 }
 
-/// One worker of a job: runs what the job's manager tells it, until the connection to it ends.
+/// One worker of a job, which executes the commands of the job's manager until their connection ends.
 ///
 /// ## Order of calls
-/// ``run(prepare:)`` once.
+/// Call ``run(prepare:)`` once.
 package final class WorkerSession: Sendable {
     private struct State {
         var link: MessageLink?
         var description: JobDescription?
 
-        /// Where it runs a part of a batch job.
+        /// The regions, if the worker runs part of a batch job.
         var regions: WorkerRegions<Exchange>?
 
-        /// Where it runs a part of a stream.
+        /// The stream member, if the worker runs part of a stream.
         var member: StreamMember?
 
-        /// Why the connection to the manager has ended; nil as long as it hasn't.
+        /// The reason why the connection to the manager has ended, or nil while it is open.
         var end: String?
     }
 
@@ -89,19 +90,22 @@ package final class WorkerSession: Sendable {
     private let state = Mutex(State())
     private let wakeup = Wakeup()
 
-    /// From one message with figures to the next.
+    /// The interval between metrics reports.
     private static let figuresPeriodMilliseconds: Int64 = 100
 
-    /// What the other workers of a region have to connect to this one.
+    /// The time within which the other workers of a region must connect to this one.
     private static let connectMilliseconds: Int64 = 20_000
 
+    /// Creates a session that is not connected yet.
+    ///
     /// - Parameters:
-    ///   - identity: Which worker of the job this is.
-    ///   - token: What the workers of the job know.
-    ///   - manager: Where its manager takes connections.
-    ///   - host: The address of this machine at which it takes those of other workers.
-    ///   - security: Of the node that this process works for; nil where its cluster has none.
-    ///   - onEnd: Is called at once when the connection to the manager has ended: nobody wants what still runs.
+    ///   - identity: The identity of this worker within the job.
+    ///   - token: The secret that the job's workers share.
+    ///   - manager: The address on which the manager listens.
+    ///   - host: The local address on which to accept connections from other workers.
+    ///   - security: The TLS configuration of the node that this process works for, or nil if the cluster has none.
+    ///   - onEnd: Called as soon as the connection to the manager has ended, when the remaining work is no longer
+    ///     needed.
     package init(
         identity: WorkerID,
         token: JobToken,
@@ -120,9 +124,9 @@ package final class WorkerSession: Sendable {
 
     /// Serves the manager until the connection to it ends.
     ///
-    /// - Parameter prepare: Makes the job of its description.
-    /// - Returns: Why the connection ended.
-    /// - Throws: It can't take connections of other workers.
+    /// - Parameter prepare: Builds the job from its description.
+    /// - Returns: The reason why the connection ended.
+    /// - Throws: An error if the worker cannot listen for connections from other workers.
     package func run(
         prepare: (JobDescription) throws(WorkerRefusal) -> PreparedWork
     ) throws(EnvironmentError) -> String {
@@ -142,7 +146,7 @@ package final class WorkerSession: Sendable {
         }
     }
 
-    /// Ends the connection to the manager from here, and with it ``run(prepare:)``.
+    /// Closes the connection to the manager, which makes ``run(prepare:)`` return.
     package func leave() {
         let link = self.state.withLock { state in
             if state.end == nil { state.end = "this worker was told to leave" }
@@ -152,7 +156,7 @@ package final class WorkerSession: Sendable {
         self.wakeup.signal()
     }
 
-    /// Takes connections of other workers.
+    /// Starts accepting connections from other workers and returns the port.
     private func listen() throws(EnvironmentError) -> Int {
         let surroundings = ExchangeReceiver.Surroundings(
             token: self.token,
@@ -163,7 +167,7 @@ package final class WorkerSession: Sendable {
         return try self.transport.listen(on: self.host) { ExchangeReceiver(surroundings) }
     }
 
-    /// Another worker's connection has come.
+    /// Accepts a connection from another worker.
     private func join(
         _ frame: ExchangeFrame,
         _ connection: any ExchangeConnection
@@ -174,7 +178,9 @@ package final class WorkerSession: Sendable {
         return try exchange.join(frame, connection)
     }
 
-    /// A large record is a batch of its own; nothing is taken before the job is known.
+    /// The maximum batch size, which allows for a large record in its own batch.
+    ///
+    /// It is 0 until the job is known.
     private var batchBytesLimit: Int {
         let (regions, member) = self.state.withLock { ($0.regions, $0.member) }
         if let member { return member.batchBytesLimit }
@@ -231,7 +237,7 @@ package final class WorkerSession: Sendable {
         }
     }
 
-    /// Where a job writes, as far as this process can; the rest goes through the job's manager.
+    /// Returns the job's endpoints, with the sinks that this process cannot write to relayed through the job's manager.
     private func relaying(_ prepared: PreparedJob) -> WorkerEndpoints {
         let (sink, deadLetters) = (prepared.endpoints.sink, prepared.endpoints.deadLetters)
         var endpoints = WorkerEndpoints(
@@ -263,7 +269,7 @@ package final class WorkerSession: Sendable {
         self.wakeup.signal()
     }
 
-    /// Gives everything up that still runs.
+    /// Aborts everything that is still running.
     private func finish() {
         let (regions, member) = self.state.withLock { state in
             defer { (state.regions, state.member) = (nil, nil) }

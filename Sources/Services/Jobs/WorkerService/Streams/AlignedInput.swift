@@ -1,21 +1,23 @@
 internal import Engine
 internal import WireFormat
 
-/// What comes to a subtask over its channels, each in its order; channels whose barrier has come wait until all have: what lies
-/// between the barriers is one checkpoint's, unless the checkpoint overtakes it.
+/// The merged input of a subtask, which keeps the order within each channel and aligns checkpoint barriers.
+///
+/// A channel whose barrier has arrived waits until all barriers have. The elements between two barriers thus belong to
+/// one checkpoint, unless the checkpoint overtakes them.
 struct AlignedInput {
     enum Arrival {
-        /// States that keys got in the slice that begins at a time.
+        /// The states of keys in the slice that starts at the given time.
         case slice(Int64, RecordBatch)
-        /// The same of many slices.
+        /// The states of keys in several slices.
         case tables(ShippedTables)
-        /// Single records.
+        /// Individual records.
         case timed(RecordBatch)
-        /// How far event time has come over all channels, or which of them hold it back, is perhaps another.
+        /// The combined watermark of all channels, or the set of channels that hold it back, may have changed.
         case time(Int64)
-        /// What the clock said when all channels had sent what they had by then.
+        /// The clock time up to which all channels have sent their data.
         case clock(Int64)
-        /// A channel's barrier or end, or its clock alone.
+        /// A channel's barrier or end, or a tick that yields no combined clock time.
         case mark
     }
 
@@ -25,17 +27,19 @@ struct AlignedInput {
     private var ended: [Bool]
     private var aligned: [Bool]
 
-    /// What the clock of each channel's sender said last.
+    /// The last clock time that each channel's sender has reported.
     private var ticks: [Int64]
     private var nextChannel = 0
 
-    /// The checkpoint whose barrier has come from some channel.
+    /// The checkpoint whose barrier has arrived on at least one channel.
     private(set) var checkpoint: Int64?
 
-    /// The one that was taken last: its barrier, and those before it, mean nothing any more where they come later.
+    /// The last checkpoint that was taken.
+    ///
+    /// Barriers up to this number are ignored if they arrive later.
     private var takenNumber = Int64.min
 
-    /// `meter` counts what comes.
+    /// Creates an input whose elements are counted by `meter`.
     init(_ inbox: StreamInbox, meter: SubtaskMeter = SubtaskMeter()) {
         self.inbox = inbox
         self.meter = meter
@@ -45,16 +49,16 @@ struct AlignedInput {
         self.ticks = Array(repeating: .min, count: inbox.channelCount)
     }
 
-    /// Whether every channel that goes on has come to the barrier.
+    /// Whether every open channel has reached the barrier.
     var isAligned: Bool { self.aligned.indices.allSatisfy { self.aligned[$0] || self.ended[$0] } }
 
-    /// Whether nothing will come any more.
+    /// Whether all channels have ended.
     var hasEnded: Bool { self.ended.allSatisfy { $0 } }
 
-    /// Whether no channel holds time back.
+    /// Whether no channel holds event time back.
     var isIdle: Bool { self.clock.isWhollyIdle }
 
-    /// The next element, the channels taken in turn; nil where there is none just now.
+    /// Returns the next element, polling the channels in turn, or nil if none is available.
     mutating func next() -> Arrival? {
         for _ in 0..<self.inbox.channelCount {
             let channel = self.nextChannel
@@ -97,9 +101,10 @@ struct AlignedInput {
         return .time(watermark)
     }
 
-    /// What a checkpoint overtakes that doesn't wait for it; nil while its barrier hasn't come to some channel.
+    /// Returns the elements that an unaligned checkpoint overtakes, or nil until its barrier has arrived on every
+    /// channel.
     func waiting(before checkpoint: Int64) -> ChannelElements? {
-        // A channel that waits at the barrier has nothing before it.
+        // A channel that is waiting at the barrier has no elements before it.
         let isAt = self.checkpoint == checkpoint
         let numbers = self.aligned.indices.filter { !self.ended[$0] && !(isAt && self.aligned[$0]) }
         guard let waiting = self.inbox.waiting(before: checkpoint, in: numbers) else { return nil }
@@ -107,13 +112,13 @@ struct AlignedInput {
         for channel in self.aligned.indices { clock.take(waiting[channel] ?? [], from: channel) }
         var elements = ChannelElements(watermark: clock.current)
         for channel in self.aligned.indices {
-            // How far time has come in each channel doesn't follow from what is on its way.
+            // The watermark of each channel cannot be derived from the elements in flight, so it is saved too.
             elements.add(self.clock.elements(of: channel) + (waiting[channel] ?? []), channel: channel)
         }
         return elements
     }
 
-    /// A checkpoint is taken: all channels go on.
+    /// Resumes all channels after a checkpoint has been taken.
     mutating func release(_ checkpoint: Int64) {
         self.takenNumber = checkpoint
         self.checkpoint = nil

@@ -1,9 +1,10 @@
 internal import Platform
 internal import Synchronization
 
-/// What became of checkpoints that a subtask has handed its state over for, until it looks.
+/// A queue of the outcomes of checkpoints for which a subtask has frozen its state.
 ///
-/// Isolation: any thread posts, the subtask takes. As many wait as checkpoints end between two steps of the subtask.
+/// Isolation: any thread posts, and the subtask consumes. The queue holds only the checkpoints that end between two
+/// steps of the subtask.
 final class CheckpointOutcomes: Sendable {
     struct CheckpointOutcome: Sendable {
         let checkpoint: Int64

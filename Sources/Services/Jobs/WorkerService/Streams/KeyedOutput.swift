@@ -1,46 +1,46 @@
 internal import Engine
 
-/// What becomes of the records that a keyed stage hands on.
+/// The consumer of the records that a keyed stage emits.
 ///
 /// Isolation: one worker thread.
 protocol KeyedOutput: AnyObject {
-    /// Takes records, which must stay as they are until ``step()`` answers false.
+    /// Starts processing records, which must remain unchanged until ``step()`` returns false.
     func begin(_ records: EmittedRecords) throws(EngineError)
 
-    /// Works on them for a while; false when it is done.
+    /// Processes some of the records, and returns false when all are done.
     func step() throws(EngineError) -> Bool
 
-    /// Event time has come so far for everything that was handed on.
+    /// Passes on the watermark that follows all records emitted so far.
     func pass(_ watermark: Int64, isIdle: Bool)
 
-    /// The clock has come so far, for windows that fire before their end.
+    /// Passes on the clock time, for windows that fire early.
     func pass(clock now: Int64)
 
-    /// The checkpoint of this number comes here.
+    /// Inserts the barrier of a checkpoint.
     func barrier(_ checkpoint: Int64)
 
-    /// Nothing follows.
+    /// Marks the end of the output.
     func end()
 
-    /// Sends what is ready.
+    /// Sends the elements that are ready.
     ///
-    /// - Returns: False when something didn't fit: the wakeup is signalled when it may.
+    /// Returns false if a channel is full, in which case the wakeup is signalled when it has space.
     func send() -> Bool
 
-    /// Sends what is ready up to the barrier of a checkpoint, if that is there, however full the next stage is.
+    /// Sends the ready elements up to a checkpoint's barrier, if it is among them, even if the next stage is full.
     func push(throughBarrier checkpoint: Int64)
 
-    /// Sends everything that is ready, however full the next stage is.
+    /// Sends all ready elements, even if the next stage is full.
     func pushAll()
 
     var flow: StepFlow { get }
 
-    /// Records that its functions failed on.
+    /// The number of records on which the output's functions failed.
     var rejectedCount: Int { get }
     var rejectedExamples: [RejectedRecord] { get }
 }
 
-/// Hands records on to another stage.
+/// An output that passes records to another stage.
 final class StageOutput: KeyedOutput {
     private var stage: StreamMapStage
     private var channels: OutgoingChannels
@@ -87,7 +87,7 @@ final class StageOutput: KeyedOutput {
     var rejectedExamples: [RejectedRecord] { self.stage.rejectedExamples }
 }
 
-/// Writes records for the sink, at the end of a stream without a window.
+/// An output that writes records for the sink, at the end of a stream without a window.
 final class SinkOutput: KeyedOutput {
     private var stage: SinkStage
 
@@ -111,15 +111,17 @@ final class SinkOutput: KeyedOutput {
     var rejectedExamples: [RejectedRecord] { self.stage.rejectedExamples }
 }
 
-/// The channels from one subtask to those of the next stage, and what waits before them.
+/// The channels from one subtask to the subtasks of the next stage, with the elements that have not been sent yet.
 struct OutgoingChannels {
-    /// One for each subtask of that stage.
+    /// One target for each subtask of the next stage.
     private let targets: [any ElementTarget]
 
-    /// The number of the subtask.
+    /// The number of the sending subtask.
     private let index: Int
 
-    /// Whether records go by key; otherwise to the subtask of the same number.
+    /// Whether records are routed by key.
+    ///
+    /// Otherwise they go to the subtask with the same number.
     private let isKeyed: Bool
     private var waiting: [(target: Int, element: StreamElement)] = []
     private var sentCount = 0
@@ -142,7 +144,9 @@ struct OutgoingChannels {
         }
     }
 
-    /// - Returns: False when an element didn't fit: the wakeup is signalled when it may.
+    /// Sends the pending elements.
+    ///
+    /// Returns false if a channel is full, in which case the wakeup is signalled when it has space.
     mutating func send() -> Bool {
         while self.sentCount < self.waiting.count {
             let next = self.waiting[self.sentCount]
@@ -153,7 +157,7 @@ struct OutgoingChannels {
         return true
     }
 
-    /// Sends everything up to the barrier of a checkpoint, if that is there, however full the next stage is.
+    /// Sends the pending elements up to a checkpoint's barrier, if it is among them, even if the next stage is full.
     mutating func push(throughBarrier checkpoint: Int64) {
         let last = self.waiting.lastIndex { waiting in
             if case .barrier(checkpoint) = waiting.element { true } else { false }

@@ -1,16 +1,18 @@
 package import Engine
 internal import WireFormat
 
-/// What the subtasks of an operator have observed about their records, for `weir why`.
+/// The observations that an operator's subtasks have made about their records, for `weir why`.
 package struct OperatorFindings: Hashable, Sendable {
-    /// The records that a keyed stage has taken, and those of them with a nil key that are to be reported.
+    /// The number of records that a keyed stage has received.
+    ///
+    /// `nilKeyCount` counts those with a nil key that should be reported.
     package var takenCount: Int64 = 0
     package var nilKeyCount: Int64 = 0
 
-    /// The steps after the source or the keyed stage.
+    /// The flow of records through the steps after the source or the keyed stage.
     package var steps = StepFlow()
 
-    /// An event time that seems to be in another unit than milliseconds.
+    /// An event time that appears to be in a unit other than milliseconds.
     package var oddTime: Int64?
 
     package init() {}

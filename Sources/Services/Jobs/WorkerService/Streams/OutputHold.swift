@@ -3,8 +3,9 @@ package import Engine
 internal import Storage
 internal import Synchronization
 
-/// Keeps what a stream writes from sinks that show it at once, until everything is read: before that a record may show that the
-/// input isn't in order of time, and the stream begins again.
+/// A gate that withholds a stream's output from sinks that display it immediately, until all input has been read.
+///
+/// Until then, a record may reveal that the input is not in time order, which restarts the stream.
 ///
 /// Isolation: any thread.
 package final class OutputHold: Sendable {
@@ -15,12 +16,14 @@ package final class OutputHold: Sendable {
 
     private let state: Mutex<State>
 
-    /// `sourceCount`: Subtasks that read.
+    /// Creates a gate for `sourceCount` source subtasks.
     package init(sourceCount: Int) {
         self.state = Mutex(State(readingCount: sourceCount))
     }
 
-    /// A subtask reads nothing more; with the last of them everything is let go.
+    /// Records that a subtask has finished reading.
+    ///
+    /// The last such call releases the output.
     func endReading() {
         let wakes = self.state.withLock { state -> [@Sendable () -> Void] in
             state.readingCount -= 1
@@ -36,13 +39,15 @@ package final class OutputHold: Sendable {
     fileprivate func add(_ wake: @escaping @Sendable () -> Void) { self.state.withLock { $0.wakes.append(wake) } }
 }
 
-/// A sink behind an ``OutputHold``.
+/// A sink whose output is withheld by an ``OutputHold``.
 package final class HeldStreamSink: StreamSink {
     private let base: any StreamSink
     private let hold: OutputHold
     private let spill: (any SpillStore)?
 
-    /// `spill`: Where what doesn't fit in memory is kept; nil: all of it stays there.
+    /// Creates a sink that stores records that do not fit in memory in `spill`.
+    ///
+    /// With nil, all records stay in memory.
     package init(_ base: any StreamSink, hold: OutputHold, spill: (any SpillStore)?) {
         self.base = base
         self.hold = hold
@@ -68,14 +73,14 @@ package final class HeldStreamSink: StreamSink {
     }
 }
 
-/// Keeps the records of one subtask until they may be shown.
+/// A writer that buffers the records of one subtask until they may be displayed.
 final class HeldStreamWriter: StreamWriter {
     private let base: any StreamWriter
     private let hold: OutputHold
     private var records: HeldRecords
     private var isReleased = false
 
-    /// What was kept and is being delivered.
+    /// The block of buffered records that is being delivered.
     private let block = OutputBlock()
     private var takenCount = 0
 
@@ -87,13 +92,13 @@ final class HeldStreamWriter: StreamWriter {
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         if try self.release() { return try self.base.write(records, from: first) }
-        // What is kept comes first.
+        // The buffered records must be written first.
         if self.isReleased { return 0 }
         for index in first..<records.count { try self.records.append(index, of: records) }
         return records.count - first
     }
 
-    /// - Returns: Whether everything that was kept is with the sink.
+    /// Writes the buffered records once the hold has ended, and returns whether the sink has accepted all of them.
     private func release() throws(ConnectorError) -> Bool {
         if !self.isReleased {
             guard self.hold.isOver else { return false }
@@ -121,7 +126,7 @@ final class HeldStreamWriter: StreamWriter {
     func close() { self.base.close() }
 }
 
-/// Records in the order in which they came: in memory, and where they are many on disk.
+/// A FIFO buffer of records that spills to disk when it grows large.
 struct HeldRecords {
     private static let memoryLimit = 4 << 20
     private static let recordsPerBlock = 4_096
@@ -130,7 +135,9 @@ struct HeldRecords {
     private var bytes: [UInt8] = []
     private var run: (any SpillRunWriter)?
 
-    /// Of each piece on disk, which is one of whole records.
+    /// The size of each chunk on disk.
+    ///
+    /// A chunk contains only complete records.
     private var pieceSizes: [Int] = []
     private var reader: (any SpillRunReader)?
     private var nextPiece = 0
@@ -166,9 +173,9 @@ struct HeldRecords {
         try result.get()
     }
 
-    /// Replaces the block's content by the next records; none may be added from the first call on.
+    /// Replaces the block's content with the next records, or returns false if there are none.
     ///
-    /// - Returns: False where there are none.
+    /// No records may be added after the first call.
     mutating func next(into records: OutputBlock) throws(ConnectorError) -> Bool {
         records.removeAll()
         while true {
@@ -213,7 +220,7 @@ struct HeldRecords {
 }
 
 extension StreamEndpoints {
-    /// The same, where nothing is shown before everything is read.
+    /// Returns endpoints that display no output until all input has been read.
     package func held(sourceCount: Int) -> StreamEndpoints {
         let hold = OutputHold(sourceCount: sourceCount)
         let held: (any StreamSink) -> any StreamSink = { sink in

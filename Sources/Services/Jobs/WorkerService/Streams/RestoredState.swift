@@ -1,17 +1,17 @@
 internal import Engine
 package import Storage
 
-/// A checkpoint whose every piece was read before.
+/// A checkpoint to restore from, all pieces of which have been verified.
 package struct RestoredState: Sendable {
     let manifest: CheckpointManifest
     private let store: any CheckpointStore
 
-    /// Operators whose state is left out.
+    /// The operators whose state is not restored.
     let lost: Set<String>
 
-    /// Whether the stream goes on in the directory of this checkpoint, and at its parallelism.
+    /// Whether the stream resumes in this checkpoint's directory and with the same parallelism.
     ///
-    /// Then its files stay where they are, and are read while the stream is at work.
+    /// If so, the files stay in place and are read while the stream is running.
     let isContinued: Bool
 
     package init(manifest: CheckpointManifest, store: any CheckpointStore, lost: Set<String>, isContinued: Bool) {
@@ -21,18 +21,21 @@ package struct RestoredState: Sendable {
         self.isContinued = isContinued
     }
 
-    /// Where it lies.
+    /// The directory of the checkpoint store.
     var directory: String { self.store.directory }
 
-    /// Whether later checkpoints may name its pieces: the blobs of a savepoint are its own.
+    /// Whether later checkpoints may refer to this checkpoint's pieces.
+    ///
+    /// The blobs of a savepoint are never shared.
     var keepsPieces: Bool { self.isContinued && !self.manifest.isSavepoint }
 
-    /// The checkpoint, where later ones may name its pieces.
+    /// The manifest, if later checkpoints may refer to its pieces.
     package var base: CheckpointManifest? { self.keepsPieces ? self.manifest : nil }
 
-    /// About how many keys of a subtask's are in the pieces of each name, in the order of names.
+    /// Estimates the number of a subtask's keys in the pieces of each name, sorted by name.
     ///
-    /// Pieces hold what was added behind those before them, often of the same keys: the largest says how many there are.
+    /// Each piece holds the additions since the previous ones, often for the same keys, so the largest piece gives the
+    /// estimate.
     func expectedKeys(_ operatorID: String, subtask: Int, parallelism: Int) -> [(piece: String, keyCount: Int)] {
         guard !self.lost.contains(operatorID) else { return [] }
         let isOwn = self.manifest.parallelism == parallelism
@@ -48,11 +51,11 @@ package struct RestoredState: Sendable {
         }
     }
 
-    /// The chunks of an operator's state in which there may be something of a subtask's, one of `parallelism`.
+    /// Returns the chunks of an operator's state that may contain data for one of `parallelism` subtasks.
     func chunks(_ operatorID: String, subtask: Int, parallelism: Int) -> RestoredChunks {
         guard !self.lost.contains(operatorID) else { return RestoredChunks([], pieces: []) }
         var owners = Set(self.manifest.pieces.map(\.owner)).filter { $0.operatorID == operatorID }
-        // At the same parallelism keys are where they were.
+        // With the same parallelism, every key stays in its subtask.
         if self.manifest.parallelism == parallelism { owners = owners.filter { $0.subtask == subtask } }
         return RestoredChunks(
             owners.sorted().map { CheckpointReader(of: $0, in: self.manifest, of: self.store) },
@@ -60,9 +63,8 @@ package struct RestoredState: Sendable {
         )
     }
 
-    /// Hands over all of these chunks.
-    ///
-    /// - Returns: The pieces that were read and that later checkpoints of the subtask may name.
+    /// Passes each of these chunks to `take`, and returns the pieces that were read and that the subtask's later
+    /// checkpoints may refer to.
     func read(
         _ operatorID: String,
         subtask: Int,
@@ -74,8 +76,9 @@ package struct RestoredState: Sendable {
         return chunks.pieces
     }
 
-    /// The same for what one subtask had that goes on as it was: its pieces, to be read when there is time for it; nil where
-    /// others had some of it, or the files may be taken away meanwhile.
+    /// Returns the pieces of a subtask that resumes unchanged, to be read lazily.
+    ///
+    /// The result is nil if other subtasks held part of its state, or if the files may be removed in the meantime.
     func awaited(_ operatorID: String, subtask: Int) -> AwaitedPieces? {
         guard self.isContinued, !self.lost.contains(operatorID) else { return nil }
         let owner = StateOwner(operatorID: operatorID, subtask: subtask)
@@ -83,12 +86,12 @@ package struct RestoredState: Sendable {
     }
 }
 
-/// What a subtask has to read of a checkpoint, chunk by chunk.
+/// The chunks that a subtask must read from a checkpoint.
 struct RestoredChunks {
-    /// Those that later checkpoints of the subtask may name.
+    /// The pieces that the subtask's later checkpoints may refer to.
     let pieces: [CheckpointManifest.Piece]
 
-    /// Of each subtask that had something, the first one last.
+    /// One reader for each subtask that held state, in reverse order.
     private var readers: [CheckpointReader]
 
     init(_ readers: [CheckpointReader], pieces: [CheckpointManifest.Piece]) {
@@ -96,7 +99,7 @@ struct RestoredChunks {
         self.pieces = pieces
     }
 
-    /// The next chunk, and the name of its piece; nil behind the last.
+    /// Returns the next chunk and the name of its piece, or nil after the last one.
     mutating func next() throws(EngineError) -> (chunk: [UInt8], piece: String)? {
         while var reader = self.readers.popLast() {
             do throws(CheckpointError) {
@@ -111,11 +114,11 @@ struct RestoredChunks {
     }
 }
 
-/// The state of a keyed stage on its way from a checkpoint.
+/// The state of a keyed stage while it is being restored from a checkpoint.
 struct RestoringKeys {
     private var chunks: RestoredChunks
 
-    /// Makes room for what is to come.
+    /// Prepares the restore and reserves capacity for the expected keys.
     init(_ operatorID: String, subtask: Int, parallelism: Int, from state: RestoredState, into stage: inout KeyedStage)
     {
         let expected = state.expectedKeys(operatorID, subtask: subtask, parallelism: parallelism)
@@ -123,9 +126,7 @@ struct RestoringKeys {
         self.chunks = state.chunks(operatorID, subtask: subtask, parallelism: parallelism)
     }
 
-    /// Takes a chunk.
-    ///
-    /// - Returns: False where there was none left.
+    /// Restores one chunk, or returns false if none is left.
     mutating func move(into stage: inout KeyedStage) throws(EngineError) -> Bool {
         if let next = try self.chunks.next() {
             try stage.restore(next.chunk)
@@ -139,9 +140,9 @@ struct RestoringKeys {
     }
 }
 
-/// The pieces of one owner in a checkpoint, which is read while a stage is at work.
+/// The pieces of one owner in a checkpoint that is read while the stage is already running.
 struct AwaitedPieces: AwaitedState {
-    /// In the order in which they are restored.
+    /// The pieces in the order in which they are restored.
     let pieces: [StatePiece]
     private var reader: CheckpointReader
 

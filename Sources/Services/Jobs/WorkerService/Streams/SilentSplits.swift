@@ -1,14 +1,14 @@
-/// Splits that have had nothing for a while, for whoever asks why no window closes.
+/// A count of the splits that have had no records for a while, used to explain why no window closes.
 package struct SilentSplits: Hashable, Sendable {
     package private(set) var count: Int64 = 0
 
-    /// For how long all of them have been silent.
+    /// The time for which all of these splits have been silent.
     package private(set) var milliseconds: Int64 = 0
 
-    /// A split that had something just now isn't silent.
+    /// The minimum time without records after which a split is considered silent.
     private static let leastMilliseconds: Int64 = 3_000
 
-    /// Adds a split, if it has been silent for long enough.
+    /// Adds a split if it has been silent for long enough.
     mutating func add(silentFor milliseconds: Int64) {
         guard milliseconds >= Self.leastMilliseconds else { return }
         self = self + SilentSplits(count: 1, milliseconds: milliseconds)

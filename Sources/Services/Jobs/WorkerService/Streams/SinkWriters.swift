@@ -9,24 +9,26 @@ struct SinkWriters {
         let writer: any StreamWriter
         let block: OutputBlock
 
-        /// Which of the sink's writers it is.
+        /// The number of this writer among the sink's writers.
         let number: Int
         var takenCount = 0
     }
 
     private var entries: [Entry] = []
 
-    /// Blocks that no sink takes.
+    /// The blocks that have no sink.
     private var discarded: [OutputBlock] = []
 
-    /// Rings when a writer may go on.
+    /// A signal that a writer can continue.
     private let wakeup: Wakeup
 
     init(_ wakeup: Wakeup) {
         self.wakeup = wakeup
     }
 
-    /// Has a sink make the writer of a block, by this number among its writers: several stages may write to one sink.
+    /// Creates a sink's writer for a block.
+    ///
+    /// `number` identifies the writer, because several stages may write to one sink.
     mutating func add(
         _ name: WrittenOutput.Sink,
         to sink: any StreamSink,
@@ -38,12 +40,13 @@ struct SinkWriters {
         self.entries.append(Entry(sink: name, writer: writer, block: block, number: number))
     }
 
-    /// Empties a block whenever others are written.
+    /// Registers a block that is emptied whenever the other blocks are written.
     mutating func discard(_ block: OutputBlock) { self.discarded.append(block) }
 
-    /// Hands on what lies in the blocks.
+    /// Passes the contents of the blocks to their writers.
     ///
-    /// - Returns: Whether all of it is taken, how many records of the output were, and the bytes of blocks that begin with them.
+    /// Returns whether everything was accepted, the number of accepted output records, and the size of the output
+    /// blocks whose writing started.
     mutating func write() throws(EngineError) -> (isDone: Bool, outputCount: Int, outputBytes: Int) {
         var isDone = true
         var outputCount = 0
@@ -72,7 +75,7 @@ struct SinkWriters {
         return (isDone, outputCount, outputBytes)
     }
 
-    /// - Returns: Whether everything that was taken is delivered.
+    /// Flushes the writers, and returns whether all accepted records have been delivered.
     func flush() throws(EngineError) -> Bool {
         var isDone = true
         for entry in self.entries {
@@ -85,7 +88,7 @@ struct SinkWriters {
         return isDone
     }
 
-    /// What was taken so far belongs to this checkpoint.
+    /// Assigns all records accepted so far to this checkpoint.
     func endEpoch(_ checkpoint: Int64) throws(EngineError) -> [WrittenOutput] {
         var outputs: [WrittenOutput] = []
         for entry in self.entries {

@@ -1,11 +1,11 @@
 internal import Engine
 internal import Synchronization
 
-/// Where the reading subtasks of a stream tell each other how far behind they are.
+/// A shared table in which the source subtasks of a stream publish their lowest event times.
 ///
 /// Isolation: any thread.
 final class SourceAlignment: Sendable {
-    /// Milliseconds by which a split may be ahead of the one that is furthest behind.
+    /// The milliseconds by which a split may be ahead of the slowest split.
     let limit: Int64
     private let leasts: Mutex<[Int64]>
 
@@ -14,7 +14,8 @@ final class SourceAlignment: Sendable {
         self.leasts = Mutex(Array(repeating: WatermarkTracker.end, count: subtaskCount))
     }
 
-    /// Notes the least time of a subtask's active splits, nil where it has none, and answers that of all.
+    /// Records the lowest event time of a subtask's active splits, or nil if it has none, and returns the lowest time
+    /// of all subtasks.
     func exchange(_ least: Int64?, of subtask: Int) -> Int64 {
         self.leasts.withLock { leasts in
             leasts[subtask] = least ?? WatermarkTracker.end
@@ -22,17 +23,17 @@ final class SourceAlignment: Sendable {
         }
     }
 
-    /// The least times of all subtasks.
+    /// The lowest event time of each subtask.
     var all: [Int64] { self.leasts.withLock { $0 } }
 
-    /// Takes over what another process says of its subtasks.
+    /// Records the times that another process reports for its subtasks.
     func note(_ leastTimes: [Int: Int64]) {
         self.leasts.withLock { known in
             for (subtask, least) in leastTimes where known.indices.contains(subtask) { known[subtask] = least }
         }
     }
 
-    /// Takes over what is known of all subtasks but the own ones.
+    /// Records the times of all subtasks except the local ones.
     func note(_ leasts: [Int64], besides own: Range<Int>) {
         self.leasts.withLock { known in
             for subtask in known.indices where !own.contains(subtask) && leasts.indices.contains(subtask) {

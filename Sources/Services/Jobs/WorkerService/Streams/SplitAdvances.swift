@@ -1,6 +1,7 @@
 internal import CoreTypes
 
-/// Of some splits: how many the outside system has answered about, and how many were read to their end once.
+/// Counts of the splits about which the external system has responded, and of those that have been read to their end at
+/// least once.
 struct SplitAdvances: Hashable, Sendable {
     var answeredCount = 0
     var caughtUpCount = 0

@@ -1,43 +1,45 @@
 internal import Engine
 
-/// The work of a stage behind the one that reads, which differs between stages; their life is ``StageSubtask``.
+/// The stage-specific work of a stage downstream of the source.
+///
+/// ``StageSubtask`` implements the lifecycle that all such stages share.
 ///
 /// ## Order of calls
-/// After each `take`, `step` until it answers false, before the next `take`. `settle` at any time between steps.
+/// After each `take`, call `step` until it returns false before the next `take`. `settle` may be called at any time
+/// between steps.
 protocol StageOperator: ~Copyable {
-    /// The way of its records to the next stage, or to the sink of the stream; nil: it writes results itself.
+    /// The output to the next stage or to the stream's sink, or nil if the stage writes its results itself.
     var next: (any KeyedOutput)? { get }
 
-    /// Reads some of the state that must be there before anything is taken.
+    /// Restores part of the state that must be present before any input is processed.
     ///
-    /// - Returns: False where all of it is.
+    /// Returns false when that state is complete.
     mutating func restoreSome() throws(EngineError) -> Bool
 
-    /// Takes what has come; `isIdle`: no channel holds time back.
+    /// Accepts an input.
+    ///
+    /// `isIdle` means that no channel holds event time back.
     mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) throws(EngineError)
 
-    /// Works for a while.
-    ///
-    /// - Returns: False where nothing is left to do.
+    /// Performs some work, and returns false if none is left.
     mutating func step() throws(EngineError) -> Bool
 
-    /// Does some of what has no haste.
-    ///
-    /// - Returns: False where there is nothing of that kind.
+    /// Performs some low-priority work, and returns false if there is none.
     mutating func tidy() throws(EngineError) -> Bool
 
-    /// Works up to a place where a checkpoint may overtake what it has taken.
-    ///
-    /// - Returns: False where it isn't there yet.
+    /// Works towards a point at which a checkpoint may overtake the accepted input, and returns whether that point has
+    /// been reached.
     mutating func stepToBoundary() throws(EngineError) -> Bool
 
-    /// The records that it has taken and not worked on, as those of its first channel; nil where there are none.
+    /// The accepted but unprocessed records, encoded as elements of the first channel, or nil if there are none.
     var waitingRecords: [UInt8]? { get }
 
-    /// Hands its state over as it is; the checkpoint before must be settled.
+    /// Returns a snapshot of the current state.
+    ///
+    /// The previous checkpoint must have been settled.
     mutating func freeze(_ checkpoint: Int64) throws(EngineError) -> StageSnapshot
 
-    /// Nobody reads what was handed over for a checkpoint any more.
+    /// Releases the snapshot of a checkpoint, which is no longer being read.
     mutating func settle(_ checkpoint: Int64, isStored: Bool)
 
     var figures: StageFigures { get }
@@ -48,7 +50,7 @@ extension WindowStage: StageOperator {
     var next: (any KeyedOutput)? { nil }
     var waitingRecords: [UInt8]? { nil }
 
-    /// Slices are read one by one, each before it is needed: see ``tidy()``.
+    /// Returns false, because slices are restored individually before they are needed: see ``tidy()``.
     func restoreSome() -> Bool { false }
 
     mutating func take(_ arrival: AlignedInput.Arrival, isIdle: Bool) throws(EngineError) {
@@ -62,7 +64,7 @@ extension WindowStage: StageOperator {
         }
     }
 
-    /// A window that is being fired isn't overtaken.
+    /// Finishes firing first, because a checkpoint cannot overtake a window that is being fired.
     mutating func stepToBoundary() throws(EngineError) -> Bool { try !self.step() }
 
     var figures: StageFigures {
@@ -78,18 +80,20 @@ extension WindowStage: StageOperator {
     }
 }
 
-/// A keyed stage, and what becomes of the records that it hands on.
+/// A keyed stage together with the consumer of the records that it emits.
 struct KeyedOperator: StageOperator, ~Copyable {
     private var stage: KeyedStage
     private let output: any KeyedOutput
 
-    /// What its keys had in a checkpoint, as long as that isn't all there.
+    /// The checkpointed state of the keys, until it has been restored completely.
     private var restoring: RestoringKeys?
 
-    /// Whether ``output`` works on what the stage emitted.
+    /// Whether ``output`` is processing records that the stage emitted.
     private var hasOpenRecords = false
 
-    /// Whether time has come that is passed on when its timers have fired, and whether no channel held it back then.
+    /// Whether a watermark must be passed on once its timers have fired.
+    ///
+    /// `isIdle` records whether all channels were idle when it arrived.
     private var isTimePending = false
     private var isIdle = false
 
@@ -101,7 +105,9 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     var next: (any KeyedOutput)? { self.output }
 
-    /// Any key that comes may be among those that are still to be read.
+    /// Restores one chunk.
+    ///
+    /// All chunks are needed up front, because any incoming key may be in one that has not been read yet.
     mutating func restoreSome() throws(EngineError) -> Bool {
         guard var restoring = self.restoring.take() else { return false }
         guard try restoring.move(into: &self.stage) else { return false }
@@ -149,7 +155,9 @@ struct KeyedOperator: StageOperator, ~Copyable {
 
     func tidy() -> Bool { false }
 
-    /// Between two records; what one step emitted goes to the next stage, however full that is.
+    /// Works up to a boundary between two records.
+    ///
+    /// The output of a step goes to the next stage even if that is full.
     mutating func stepToBoundary() throws(EngineError) -> Bool {
         if self.hasOpenRecords {
             try self.stepRecords()

@@ -1,28 +1,28 @@
 internal import Engine
 
-/// What a stage that keeps state has done since its subtask began, and what it keeps.
+/// The metrics of a stateful stage: its work since its subtask started, and the size of its state.
 struct StageFigures {
     var firings = 0
     var late = 0
     var rejected = 0
     var spills = StateSpills()
 
-    /// Of its state, in memory and on disk.
+    /// The size of the state in memory and on disk.
     var bytes: (memory: Int, disk: Int64) = (0, 0)
     var keyCount = 0
 
-    /// Where the first open window ends.
+    /// The end of the first open window.
     var nextOpenEnd: Int64?
 
-    /// Nil for a window.
+    /// The stage's findings, or nil for a window.
     var findings: OperatorFindings?
 }
 
-/// Tells a stream's counters what a stage has done since they were last told.
+/// A publisher that adds to a stream's counters the work that a stage has done since the previous update.
 struct StageProgress {
     private var told = StageFigures()
 
-    /// Where the figures of its state belong.
+    /// The slot for the stage's state metrics.
     private let slot: Int
 
     init(slot: Int) {

@@ -1,7 +1,9 @@
 internal import Engine
 
-/// Runs one subtask of a stage behind the one that reads: takes what comes over its channels, lets the stage work on it, writes what
-/// that makes to sinks, and hands the state over at checkpoints.
+/// A subtask of a stage downstream of the source.
+///
+/// It passes the input from its channels to the stage, writes the results to sinks, and freezes the state at
+/// checkpoints.
 ///
 /// Isolation: one worker thread.
 final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
@@ -16,20 +18,24 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
     private let unaligned: UnalignedBarrier
     private var progress: StageProgress
 
-    /// The checkpoint that was taken last: what is written behind it is the next one's.
+    /// The last checkpoint that was taken.
+    ///
+    /// Output written after it belongs to the next checkpoint.
     private var lastNumber: Int64
 
-    /// Whether the next stage was told that nothing follows.
+    /// Whether the end of the output has been sent to the next stage.
     private var saidEnd = false
 
-    /// Whether a sink doesn't take what it writes.
+    /// Whether a sink is rejecting the subtask's output.
     private var isBlocked = false
 
-    /// Steps since figures were last told: there may be hundreds of slices to be added up.
+    /// The number of steps since the metrics were last published.
+    ///
+    /// Publishing is batched because it may sum hundreds of slices.
     private var untoldSteps = 0
     private static var stepsPerPublication: Int { 64 }
 
-    /// `slot`: where the figures of its state belong.
+    /// Creates a subtask whose state metrics are published in `slot`.
     init(
         _ id: StreamSubtaskID,
         slot: Int,
@@ -84,7 +90,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
             try self.stage.take(arrival, isIdle: self.input.isIdle)
             return self.progressed()
         }
-        // The stage may have made something in the step in which it found that nothing was left to do.
+        // The stage may have produced output in the step in which it ran out of work.
         _ = try self.write()
         if self.untoldSteps > 0 { self.publish() }
         return hasTidied ? .progressed : .waiting
@@ -96,9 +102,9 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         return .progressed
     }
 
-    /// Lets a checkpoint overtake what is on its way.
+    /// Takes an unaligned checkpoint, which overtakes the elements in flight.
     ///
-    /// - Returns: Nil where its barrier hasn't come to every channel.
+    /// Returns nil if its barrier has not arrived on every channel.
     private func unalign(_ checkpoint: Int64) throws(EngineError) -> SubtaskStep? {
         guard !self.saidEnd else {
             self.next?.pushAll()
@@ -111,7 +117,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         return try self.take(checkpoint, InFlightElements(elements))
     }
 
-    /// Delivers what was written, then gives the state away.
+    /// Flushes the written output, then freezes the state and reports the snapshot.
     private func take(
         _ checkpoint: Int64,
         _ inFlight: InFlightElements? = nil
@@ -119,8 +125,8 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         guard try self.write(), try self.outlets.flush() else { return .waiting }
         self.next?.barrier(checkpoint)
         let outputs = try self.outlets.endEpoch(checkpoint)
-        // Directly before the state is handed over: writers may have waited for a disk or another process, and what became of
-        // the checkpoint before may have come meanwhile.
+        // Settle directly before freezing: the outcome of the previous checkpoint may have arrived while writers waited
+        // for a disk or another process.
         self.settle()
         let state = try self.stage.freeze(checkpoint)
         self.lastNumber = checkpoint
@@ -150,7 +156,7 @@ final class StageSubtask<Stage: StageOperator & ~Copyable>: StreamSubtask {
         return .ended
     }
 
-    /// - Returns: False where a writer is full.
+    /// Writes the pending output, and returns false if a writer is full.
     private func write() throws(EngineError) -> Bool {
         let written = try self.outlets.write()
         if written.outputCount > 0 {

@@ -2,9 +2,9 @@ package import CoreTypes
 package import Engine
 internal import Synchronization
 
-/// What a stream's subtasks have done so far, for whoever shows it.
+/// Counters of the work that a stream's subtasks have done so far, for display.
 ///
-/// Isolation: subtasks write, anyone reads; figures of one moment needn't match to the last record.
+/// Isolation: subtasks write the counters, and any thread may read them. The values are not an exact snapshot.
 package final class StreamCounters: Sendable {
     private let records = Atomic<Int64>(0)
     private let bytes = Atomic<Int64>(0)
@@ -18,23 +18,25 @@ package final class StreamCounters: Sendable {
     private let spillBytes = Atomic<Int64>(0)
     let perSubtask: Mutex<[PerSubtask]>
 
-    /// Those that wait for the one behind them, or for a sink.
+    /// The subtasks that are blocked by a downstream subtask or a sink.
     let blocked = Mutex<Set<StreamSubtaskID>>([])
     let states: Mutex<[State]>
 
-    /// One for each subtask: those that read come first, then those of each stage behind them.
+    /// One meter for each subtask: first those of the source, then those of each downstream stage.
     let meters: [SubtaskMeter]
 
-    /// In the order of ``meters``.
+    /// The findings of each subtask, in the order of ``meters``.
     let observed: Mutex<[OperatorFindings]>
 
-    /// What a subtask of a stage with state keeps.
+    /// The size of the state of one stateful subtask.
     struct State: Hashable, Sendable {
         var bytes = 0
         var diskBytes: Int64 = 0
         var keyCount = 0
 
-        /// Where the first open window ends; of processes elsewhere nothing is known.
+        /// The end of the first open window.
+        ///
+        /// It is not known for subtasks in other processes.
         var nextOpenEnd: Int64?
     }
 
@@ -42,16 +44,18 @@ package final class StreamCounters: Sendable {
         var source = SourceFigures()
         var warning: String?
 
-        /// The watermark, also where no split holds time back.
+        /// The watermark that was reached, even if no split holds event time back.
         var reached = WatermarkTracker.none
         var findings = TimeFindings()
 
-        /// What it has and didn't send on, and who is silent; of processes elsewhere nothing is known.
+        /// The data that the subtask has gathered but not sent, and its silent splits.
+        ///
+        /// Neither is known for subtasks in other processes.
         var gathered = GatheredFigures()
         var silent = SilentSplits()
     }
 
-    /// `stageCount`: Stages behind the one that reads.
+    /// Creates counters for a stream with `stageCount` stages downstream of the source.
     package init(parallelism: Int, stageCount: Int) {
         self.states = Mutex(Array(repeating: State(), count: parallelism * stageCount))
         self.perSubtask = Mutex(Array(repeating: PerSubtask(), count: parallelism))
@@ -59,7 +63,7 @@ package final class StreamCounters: Sendable {
         self.observed = Mutex(Array(repeating: OperatorFindings(), count: parallelism * (1 + stageCount)))
     }
 
-    /// What the subtasks of each operator have observed together, the one that reads first.
+    /// The combined findings of each operator's subtasks, starting with the source.
     package var operatorFindings: [OperatorFindings] {
         let parallelism = self.perSubtask.withLock { $0.count }
         let all = self.observed.withLock { $0 }
@@ -68,7 +72,7 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// What the subtasks of each operator have done together, the one that reads first.
+    /// The combined work of each operator's subtasks, starting with the source.
     package var operators: [OperatorWork] {
         self.subtasks.map { subtasks in
             var sum = OperatorWork()
@@ -82,7 +86,7 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// What each subtask of each operator has done.
+    /// The work of each subtask of each operator.
     package var subtasks: [[OperatorWork]] {
         let parallelism = self.perSubtask.withLock { $0.count }
         return stride(from: 0, to: self.meters.count, by: parallelism).map { first in
@@ -94,14 +98,16 @@ package final class StreamCounters: Sendable {
     package var inputBytes: Int64 { self.bytes.load(ordering: .relaxed) }
     package var mappedPairs: Int64 { self.pairs.load(ordering: .relaxed) }
 
-    /// Keys of windows whose result was given.
+    /// The number of window firings, counted per key.
     package var firings: Int64 { self.fired.load(ordering: .relaxed) }
     package var outputRecords: Int64 { self.written.load(ordering: .relaxed) }
     package var outputBytes: Int64 { self.writtenBytes.load(ordering: .relaxed) }
     package var lateRecords: Int64 { self.late.load(ordering: .relaxed) }
     package var rejectedRecords: Int64 { self.rejected.load(ordering: .relaxed) }
 
-    /// The least watermark of the reading subtasks that aren't idle, and where all are the greatest; nil where none knows any.
+    /// The lowest watermark of the active source subtasks, or the highest if all are idle.
+    ///
+    /// It is nil if no watermark is known.
     package var watermark: Int64? {
         let reached = self.perSubtask.withLock { subtasks in
             let least = subtasks.map(\.source.watermark).min() ?? WatermarkTracker.none
@@ -111,20 +117,23 @@ package final class StreamCounters: Sendable {
         return reached == WatermarkTracker.none || reached == WatermarkTracker.end ? nil : reached
     }
 
-    /// What the reading subtasks found odd about event times, by their numbers; of those in other processes nothing is known.
+    /// The anomalies in event times that each source subtask has found.
+    ///
+    /// They are not known for subtasks in other processes.
     package var findings: [TimeFindings] { self.perSubtask.withLock { $0.map(\.findings) } }
 
-    /// The split that holds event time back, if one does.
+    /// The split that holds event time back, if there is one.
     package var slowestSplit: String? {
         self.perSubtask.withLock { subtasks in
             subtasks.map(\.source).filter { $0.slowest != nil }.min { $0.watermark < $1.watermark }?.slowest
         }
     }
 
-    /// What hinders a reading subtask at present, for people; nil: nothing.
+    /// A human-readable description of a problem that currently blocks a source subtask, or nil if there is none.
     package var warning: String? { self.perSubtask.withLock { $0.lazy.compactMap(\.warning).first } }
 
-    /// Bytes in memory and on disk, and keys, of all stages, with what readers have gathered and not sent on yet.
+    /// The bytes in memory and on disk and the number of keys of all stages, including the data that readers have
+    /// gathered but not sent yet.
     package var state: (bytes: Int, diskBytes: Int64, keyCount: Int) {
         let gathered = self.perSubtask.withLock { subtasks in
             subtasks.reduce((0, 0)) { ($0.0 + $1.gathered.bytes, $0.1 + $1.gathered.keyCount) }
@@ -136,26 +145,27 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// The event time of a record with which the first window closes that holds anything; nil where nobody knows.
+    /// The event time that closes the first non-empty window, or nil if it is unknown.
     package var closingTime: Int64? {
         let (ends, bound) = self.perSubtask.withLock { subtasks in
             (subtasks.compactMap(\.gathered.firstEnd), subtasks.map(\.gathered.bound).max() ?? 0)
         }
         let end = (ends + self.states.withLock { $0.compactMap(\.nextOpenEnd) }).min()
-        // A window of all time ends with the input alone.
+        // A global window closes only at the end of the input.
         return end.flatMap { $0 < SliceGrid.timeLimit ? $0 + bound : nil }
     }
 
-    /// The splits that are read to their end and have had nothing for a while.
+    /// The splits that have been read to their end and have had no records for a while.
     package var silentSplits: SilentSplits {
         self.perSubtask.withLock { $0.reduce(SilentSplits()) { $0 + $1.silent } }
     }
 
-    /// What stages have written to disk because memory was full.
+    /// The number of runs that stages have spilled to disk because memory was full.
     package var spilledRuns: Int64 { self.spillCount.load(ordering: .relaxed) }
     package var spilledBytes: Int64 { self.spillBytes.load(ordering: .relaxed) }
 
-    /// Subtasks that wait now: those that read for the next ones to take what they send, those behind them for a sink.
+    /// The numbers of currently blocked subtasks: sources that wait for the next stage, and downstream subtasks that
+    /// wait for a sink.
     package var blockedCounts: (sources: Int, writers: Int) {
         self.blocked.withLock { blocked in
             let sources = blocked.count { $0.stage == .source }
@@ -163,14 +173,15 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// How many subtasks of each operator wait now for the next ones or a sink, the one that reads first.
+    /// Returns the number of subtasks of each operator that are blocked by the next stage or a sink, starting with the
+    /// source.
     package func blockedCounts(in stream: CompiledStream) -> [Int] {
         var counts = Array(repeating: 0, count: 1 + stream.stageCount)
         for subtask in self.blocked.withLock({ $0 }) { counts[subtask.position(in: stream)] += 1 }
         return counts
     }
 
-    /// Of all splits: how many there are, are idle, and wait because they are ahead of others.
+    /// The numbers of all splits, of idle splits, and of splits that are paused because they are ahead of the others.
     package var splits: (count: Int, idle: Int, held: Int) {
         self.perSubtask.withLock { subtasks in
             subtasks.reduce((0, 0, 0)) { sum, subtask in
@@ -180,7 +191,7 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// Records that are there and weren't read yet; nil where nobody knows.
+    /// The number of records that are available but have not been read yet, or nil if it is unknown.
     package var lagRecords: Int64? {
         self.perSubtask.withLock { subtasks in
             let known = subtasks.compactMap(\.source.lagRecords)
@@ -188,7 +199,7 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// How far the source has come of which so many splits were given out: as far as the one that is furthest behind.
+    /// Returns the progress of a source with `splitCount` assigned splits, which is that of its slowest split.
     package func advance(ofSplits splitCount: Int) -> SplitAdvance {
         let advances = self.perSubtask.withLock { $0.reduce(SplitAdvances()) { $0 + $1.source.advances } }
         if advances.answeredCount < splitCount { return .unanswered }
@@ -232,7 +243,7 @@ package final class StreamCounters: Sendable {
         }
     }
 
-    /// Whether a reading subtask waits for the one behind it, or another for its sink.
+    /// Records whether a source subtask is blocked by the next stage, or another subtask by its sink.
     func setBlocked(_ subtask: StreamSubtaskID, _ isBlocked: Bool) {
         self.blocked.withLock { blocked in
             if isBlocked { blocked.insert(subtask) } else { blocked.remove(subtask) }
@@ -243,7 +254,9 @@ package final class StreamCounters: Sendable {
         self.perSubtask.withLock { $0[subtask].warning = warning }
     }
 
-    /// `slot` counts the subtasks of all stages behind the one that reads.
+    /// Returns the meter of a subtask.
+    ///
+    /// `slot` is its index among the subtasks of all downstream stages.
     func meter(slot: Int) -> SubtaskMeter { self.meters[self.perSubtask.withLock { $0.count } + slot] }
 
     func setFindings(_ findings: OperatorFindings, slot: Int) {
@@ -261,7 +274,7 @@ package final class StreamCounters: Sendable {
         self.states.withLock { $0[slot] = state }
     }
 
-    /// All that is only added up, in a fixed order.
+    /// All additive counters, in a fixed order.
     var sums: [Int64] {
         [
             self.inputRecords, self.inputBytes, self.mappedPairs, self.firings, self.outputRecords, self.lateRecords,
@@ -269,7 +282,7 @@ package final class StreamCounters: Sendable {
         ]
     }
 
-    /// Adds to ``sums`` what another process has done.
+    /// Adds the counts of another process to ``sums``.
     func add(_ sums: [Int64]) {
         self.records.wrappingAdd(sums[0], ordering: .relaxed)
         self.bytes.wrappingAdd(sums[1], ordering: .relaxed)
@@ -290,20 +303,20 @@ package final class StreamCounters: Sendable {
     }
 }
 
-/// What a reading subtask says of itself.
+/// The metrics that a source subtask reports about itself.
 struct SourceFigures: Hashable, Sendable {
-    /// ``WatermarkTracker/end`` where no split of it holds time back.
+    /// The subtask's watermark, or ``WatermarkTracker/end`` if none of its splits holds event time back.
     var watermark = WatermarkTracker.none
 
-    /// The split that does.
+    /// The split that holds event time back.
     var slowest: String?
     var splitCount = 0
     var idleCount = 0
 
-    /// Splits that wait because they are ahead of others.
+    /// The number of splits that are paused because they are ahead of the others.
     var heldCount = 0
 
-    /// Records that are there and weren't read yet; nil: not known.
+    /// The number of records that are available but have not been read yet, or nil if it is unknown.
     var lagRecords: Int64?
     var advances = SplitAdvances()
 }

@@ -1,27 +1,28 @@
 package import Engine
 
-/// What runs the subtasks of a stream: threads of this process, or of several.
+/// An executor that runs the subtasks of a stream on the threads of one or more processes.
 ///
 /// ## Order of calls
-/// `start` once, then `join` once; everything else from any thread meanwhile, and returns at once.
+/// Call `start` once, then `join` once. All other methods may be called from any thread in between, and do not block.
 package protocol StreamExecution: Sendable {
-    /// Starts the subtasks, whose functions look up in these tables; may wait for others to be ready.
+    /// Starts the subtasks with these lookup tables, possibly after waiting for other processes to be ready.
     ///
-    /// - Throws: They can't be started; none runs.
+    /// If the method throws, no subtask is running.
     func start(_ tables: [LookupTable]) throws
 
-    /// Tells a reading subtask something.
+    /// Sends a message to a source subtask.
     func post(_ message: StreamMessageToSource, to source: Int)
 
-    /// Tells those who handed state over for a checkpoint that nobody reads it any more, and whether it is complete.
+    /// Notifies the subtasks that their snapshots for a checkpoint are no longer being read, and whether the checkpoint
+    /// is complete.
     func settle(_ checkpoint: Int64, isStored: Bool)
 
-    /// Lets a checkpoint that was begun overtake what is on its way between subtasks.
+    /// Lets a checkpoint in progress overtake the elements in flight between subtasks.
     func unalign(_ checkpoint: Int64)
 
-    /// Makes every subtask give up at its next step.
+    /// Makes every subtask abort at its next step.
     func cancelAll()
 
-    /// Waits until every subtask here has ended.
+    /// Waits until every local subtask has ended.
     func join()
 }

@@ -2,12 +2,13 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// The bounded queues of elements before one subtask: one for each subtask that sends to it.
+/// The bounded input queues of one subtask, one for each subtask that sends to it.
 ///
-/// A full queue refuses: its producer keeps the element, does other work and is woken when there is room again. What comes from
-/// another process isn't refused: it was sent within a window that is given back as elements are taken.
+/// A full queue rejects an element. Its producer keeps the element, does other work, and is woken when there is space
+/// again. Elements from other processes are never rejected, because they are sent within a window that is replenished
+/// as elements are consumed.
 ///
-/// Isolation: one producer a channel, one consumer.
+/// Isolation: one producer per channel, one consumer.
 final class StreamInbox: Sendable {
     private struct Channel {
         var elements: [StreamElement?] = []
@@ -15,7 +16,7 @@ final class StreamInbox: Sendable {
         var bytes = 0
         var isProducerWaiting = false
 
-        /// Credits the sender in another process with the bytes that were taken.
+        /// A function that credits the sender in another process with the consumed bytes.
         ///
         /// Elements restored from a checkpoint have no sender to credit.
         var giveBack: (@Sendable (Int) -> Void)?
@@ -31,11 +32,14 @@ final class StreamInbox: Sendable {
     private let countLimit: Int
     private let bytesLimit: Int
 
+    /// Creates an inbox with one channel per producer.
+    ///
     /// - Parameters:
-    ///   - producers: The wakeups of the channels' producers; nil for those in other processes.
-    ///   - consumer: The wakeup of who takes from it.
-    ///   - countLimit: Elements that wait in a channel at most.
-    ///   - bytesLimit: Bytes that wait in a channel at most, but for one element: a large record's may have more alone.
+    ///   - producers: The wakeup of each channel's producer, or nil for a producer in another process.
+    ///   - consumer: The wakeup of the consumer.
+    ///   - countLimit: The maximum number of elements queued in a channel.
+    ///   - bytesLimit: The maximum number of bytes queued in a channel. A single element with a large record may exceed
+    ///     it.
     init(producers: [Wakeup?], consumer: Wakeup, countLimit: Int, bytesLimit: Int) {
         self.channels = Mutex(Array(repeating: Channel(), count: producers.count))
         self.producers = producers
@@ -46,12 +50,16 @@ final class StreamInbox: Sendable {
 
     var channelCount: Int { self.producers.count }
 
-    /// Another process sends over a channel: `giveBack` is told of the bytes of what is taken from it.
+    /// Attaches a sender in another process to a channel.
+    ///
+    /// `giveBack` is called with the size of each consumed element.
     func attach(_ channel: Int, giveBack: @escaping @Sendable (Int) -> Void) {
         self.channels.withLock { $0[channel].giveBack = giveBack }
     }
 
-    /// - Returns: False when the channel is full; its producer is rung when that changes.
+    /// Offers an element, and returns false if the channel is full.
+    ///
+    /// The producer is signalled when there is space again.
     func offer(_ element: StreamElement, channel: Int) -> Bool {
         let bytes = element.byteCount
         let isTaken = self.channels.withLock { channels in
@@ -69,7 +77,9 @@ final class StreamInbox: Sendable {
         return isTaken
     }
 
-    /// Adds elements however full the channel is: those that a barrier would have to wait for, and the barrier.
+    /// Adds elements even if the channel is full.
+    ///
+    /// This is used for a barrier and the elements that would delay it.
     func push(_ elements: [StreamElement], channel: Int) {
         self.channels.withLock { channels in
             for element in elements {
@@ -80,7 +90,7 @@ final class StreamInbox: Sendable {
         self.consumer.signal()
     }
 
-    /// Puts elements before all others: those that were on their way when a checkpoint overtook them.
+    /// Inserts, at the front of a channel, the elements that were in flight when a checkpoint overtook them.
     func restore(_ elements: [StreamElement], channel: Int) {
         self.channels.withLock { channels in
             channels[channel].elements.removeFirst(channels[channel].head)
@@ -92,12 +102,12 @@ final class StreamInbox: Sendable {
         self.consumer.signal()
     }
 
-    /// What lies before the barrier of a checkpoint in these channels, which stays there.
+    /// Returns the elements that precede a checkpoint's barrier in these channels, without removing them.
     ///
-    /// - Returns: Nil where it hasn't come to one of them that hasn't ended.
+    /// The result is nil if the barrier has not arrived on one of the channels that are still open.
     func waiting(before checkpoint: Int64, in numbers: [Int]) -> [Int: [StreamElement]]? {
         self.channels.withLock { channels in
-            // Looked for before anything is taken: it is asked for again and again.
+            // Check before copying anything, because this method is polled repeatedly.
             guard numbers.allSatisfy({ channels[$0].waiting.contains { $0?.ends(checkpoint) == true } }) else {
                 return nil
             }
@@ -109,7 +119,7 @@ final class StreamInbox: Sendable {
         }
     }
 
-    /// The oldest element of a channel, or nil when there is none just now.
+    /// Removes and returns the oldest element of a channel, or returns nil if the channel is empty.
     func take(from channel: Int) -> StreamElement? {
         let taken = self.channels.withLock { channels -> Taken? in
             let head = channels[channel].head
@@ -141,27 +151,29 @@ final class StreamInbox: Sendable {
     private struct Taken {
         let element: StreamElement
 
-        /// Whether its producer waits for the room.
+        /// Whether the producer is waiting for space.
         let wakes: Bool
         let giveBack: (@Sendable (Int) -> Void)?
     }
 }
 
-/// Elements that a checkpoint overtook, encoded.
+/// The encoded elements that a checkpoint has overtaken.
 ///
-/// None of them says that time has come further than ``watermark``: who sends into a channel behind a restart may read other
-/// splits than who sent into it before.
+/// No watermark among them exceeds ``watermark``, because after a restart the sender of a channel may read other splits
+/// than before.
 struct ChannelElements {
     private(set) var chunks: [[UInt8]] = []
 
-    /// How far time comes with all of them; ``WatermarkTracker/none`` where it isn't known in some channel.
+    /// The watermark that is reached after all of the elements, or ``WatermarkTracker/none`` if it is unknown for some
+    /// channel.
     let watermark: Int64
 
     init(watermark: Int64) {
         self.watermark = watermark
     }
 
-    /// Adds what was on its way in a channel, in its order, and how far time is then: also where nothing held it back.
+    /// Adds the in-flight elements of a channel in order, followed by the resulting watermark, even if the channel was
+    /// idle.
     mutating func add(_ elements: [StreamElement], channel: Int) {
         for element in elements { self.add(element, channel) }
         self.add(.watermark(self.watermark), channel)
@@ -173,21 +185,21 @@ struct ChannelElements {
         case .watermark(let time):
             guard self.watermark != WatermarkTracker.none else { return }
             element = .watermark(min(time, self.watermark))
-        // Whoever sends here then says that anew.
+        // The channel's next sender reports idleness again.
         case .idle: return
         case .slice, .tables, .timed, .tick, .barrier, .end: break
         }
         self.chunks += ChannelSnapshot.chunks(of: element, channel: channel)
     }
 
-    /// Adds what a subtask has taken and not worked on.
+    /// Prepends the records that a subtask has accepted but not processed.
     mutating func addFirst(_ chunk: [UInt8]?) {
         if let chunk { self.chunks.insert(chunk, at: 0) }
     }
 }
 
 extension StreamElement {
-    /// Whether nothing behind it in its channel belongs to a checkpoint.
+    /// Whether this element ends the part of its channel that belongs to the checkpoint.
     fileprivate func ends(_ checkpoint: Int64) -> Bool {
         switch self {
         case .barrier(checkpoint), .end: true

@@ -2,17 +2,19 @@ internal import JobsCore
 internal import Synchronization
 internal import WireFormat
 
-/// Puts what comes from one other worker before the subtasks of a batch job that it is for.
+/// A receiver that passes the batches from one other worker to the local subtasks of a batch job.
 ///
-/// Isolation: the thread that reads from the connection; subtasks say what they took from theirs.
+/// Isolation: the thread that reads the connection. Subtasks report consumed batches from their own threads.
 final class BatchReceiver: FrameReceiver {
     private let region: RegionNumber
     private let peer: Int
 
-    /// Channels whose end hasn't come.
+    /// The channels that have not ended yet.
     private var channels: [Int: InputChannel]
 
-    /// Promises a window for each subtask here, which is known by its index.
+    /// Grants a flow-control window for each local subtask.
+    ///
+    /// `inboxes` is keyed by subtask index.
     init(
         _ inboxes: [Int: Inbox],
         _ window: ExchangeWindow,
@@ -51,7 +53,7 @@ final class BatchReceiver: FrameReceiver {
         }
     }
 
-    /// Subtasks that still wait for records of the other worker can't come to their end.
+    /// Fails the subtasks that are still waiting for records from the other worker.
     func lose(_ reason: String) {
         let message = "the connection from worker \(self.peer) broke: \(reason)"
         for channel in self.channels.values { channel.inbox.fail(JobFailure(.transient, message: message)) }
@@ -59,13 +61,13 @@ final class BatchReceiver: FrameReceiver {
     }
 }
 
-/// What comes for one subtask from one other worker.
+/// The input of one subtask from one other worker.
 private final class InputChannel: BatchOrigin {
     let inbox: Inbox
     private let window: ExchangeWindow
     private let taken: WindowReturn
 
-    /// Bytes that came and weren't taken.
+    /// The bytes that have arrived but have not been consumed yet.
     private let waitingBytes = Atomic<Int>(0)
 
     init(_ inbox: Inbox, _ window: ExchangeWindow, _ taken: WindowReturn) {
@@ -74,7 +76,7 @@ private final class InputChannel: BatchOrigin {
         self.taken = taken
     }
 
-    /// As ``Outlet`` counts on the other side.
+    /// Whether a batch fits in the window, calculated as the sender's ``Outlet`` does.
     func hasRoom(for byteCount: Int) -> Bool {
         self.window.hasRoom(for: byteCount, besides: self.waitingBytes.load(ordering: .acquiring))
     }

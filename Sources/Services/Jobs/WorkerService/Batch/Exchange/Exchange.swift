@@ -3,23 +3,25 @@ internal import CoreTypes
 internal import Synchronization
 internal import WireFormat
 
-/// Who exchanges records with whom in one region, as every one of its workers is told.
+/// The plan, sent to each worker of a region, that specifies which workers exchange records.
 package struct ExchangePlan: Hashable, Sendable {
     package let region: RegionNumber
 
-    /// Of the worker that is told.
+    /// The index of the worker that receives this plan.
     package let place: Int
 
-    /// The places of the subtasks that take records, by their indices; empty where a region has only readers.
+    /// The worker index of each subtask that receives records, keyed by subtask index.
+    ///
+    /// Empty if the region has only readers.
     package let consumers: [Int: Int]
 
-    /// The places of workers that send records.
+    /// The indexes of the workers that send records.
     package let producers: [Int]
 
-    /// What this worker sends: what its readers have stored.
+    /// The stored outputs of this worker's readers, which it sends.
     package let outputs: [ShuffleOutput.ID]
 
-    /// Where the workers of the region listen.
+    /// The addresses on which the workers of the region listen.
     package let addresses: [WorkerAddress]
 
     package init(
@@ -38,28 +40,28 @@ package struct ExchangePlan: Hashable, Sendable {
         self.addresses = addresses
     }
 
-    /// Subtasks elsewhere that take records, in ascending order.
+    /// The subtasks on other workers that receive records, in ascending order.
     var remoteConsumers: [Int] { self.consumers.filter { $0.value != self.place }.keys.sorted() }
 
-    /// Other workers that send records here.
+    /// The other workers that send records to this worker.
     var remoteProducers: [Int] {
         self.consumers.values.contains(self.place) ? self.producers.filter { $0 != self.place } : []
     }
 }
 
-/// One worker's end of the exchange of one region: ways out to subtasks elsewhere, and what comes in for those here.
+/// One worker's end of a region's exchange: the outlets to remote subtasks and the inboxes of local subtasks.
 ///
-/// Isolation: any thread; connections report on their own.
+/// Isolation: any thread. Connections report on their own threads.
 final class Exchange: ExchangeEnd {
     let plan: ExchangePlan
     private let token: JobToken
     private let outlets: [Outlet]
     private let inboxes: [Int: Inbox]
 
-    /// What may be on its way to one subtask here from one other worker.
+    /// The limit on the data in flight from one other worker to one local subtask.
     let window: ExchangeWindow
 
-    /// Workers whose connection came.
+    /// The workers that have connected.
     private let joined = Mutex<Set<Int>>([])
     private let connections = ExchangeConnections()
 
@@ -75,9 +77,9 @@ final class Exchange: ExchangeEnd {
 
     var place: Int { self.plan.place }
 
-    /// Connects to the workers that take records of this one.
+    /// Connects asynchronously to the workers that receive records from this one.
     ///
-    /// Returns at once. What can't be reached is broken for its producers.
+    /// If a worker is unreachable, the outlets to it fail.
     func connect(_ transport: Transport) {
         for (place, outlets) in Dictionary(grouping: self.outlets, by: { self.plan.consumers[$0.channel] }) {
             guard let place, let address = self.plan.addresses.first(where: { $0.place == place }) else {
@@ -95,10 +97,10 @@ final class Exchange: ExchangeEnd {
 
     func add(_ connection: any ExchangeConnection) { self.connections.add(connection) }
 
-    /// Whoever sends over it is told by its outlet.
+    /// Does nothing, because senders learn of a lost connection from their outlets.
     func lose(_ peer: Int, _ reason: String) {}
 
-    /// Another worker's connection has come.
+    /// Accepts a connection from another worker.
     func join(_ frame: ExchangeFrame, _ connection: any ExchangeConnection) throws(ExchangeError) -> BatchReceiver {
         guard frame.region == self.region else { throw .unknownRegion(frame.region) }
         let isNew = self.joined.withLock { $0.insert(frame.sender).inserted }
@@ -113,7 +115,7 @@ final class Exchange: ExchangeEnd {
         )
     }
 
-    /// Gives up subtasks here whose records would come from workers that haven't connected.
+    /// Fails the local subtasks if a worker that should send them records has not connected.
     func expectAll() {
         let missing = self.joined.withLock { joined in self.plan.remoteProducers.filter { !joined.contains($0) } }
         guard let place = missing.first else { return }
@@ -121,6 +123,6 @@ final class Exchange: ExchangeEnd {
         for inbox in self.inboxes.values { inbox.fail(JobFailure(.transient, message: message)) }
     }
 
-    /// Ends all connections: the region is over.
+    /// Closes all connections when the region has ended.
     func close() { self.connections.close() }
 }

@@ -4,20 +4,22 @@ internal import Platform
 package import SecureChannels
 internal import WireFormat
 
-/// One channel between two processes, to measure what the exchange carries: `exchange` runs an end of it in each.
+/// A benchmark that measures the throughput of one exchange channel between two processes.
+///
+/// `exchange` runs one end in each process.
 ///
 /// ## Order of calls
-/// Either ``receive(clock:announce:)`` or ``send(byteCount:to:)``, once.
+/// Call either ``receive(clock:announce:)`` or ``send(byteCount:to:)``, once.
 package struct ExchangeTrial {
-    /// What has arrived.
+    /// The measurements of the receiving end.
     package struct Figures: Hashable, Sendable {
         package var byteCount = 0
 
-        /// From the first batch to the last.
+        /// The time from the first batch to the last.
         package var duration = Duration.zero
     }
 
-    /// Why it came to no figures.
+    /// An error that prevented the measurement.
     package struct Problem: Error, CustomStringConvertible {
         package let description: String
     }
@@ -25,18 +27,18 @@ package struct ExchangeTrial {
     private static let token = JobToken(high: 0, low: 0)
     private static let region = RegionNumber(rawValue: 1)
 
-    /// Of each batch, about.
+    /// The approximate size of each batch.
     private static let batchBytes = 64 << 10
 
-    /// As a job with enough memory has.
+    /// The window size of a job with sufficient memory.
     private static let windowBytes = 64 * Self.batchBytes
 
-    /// Payload of each record.
+    /// The payload size of each record.
     private static let payloadBytes = 100
 
     private let transport: Transport
 
-    /// `security`: Of a node; nil leaves the channel open.
+    /// Creates one end that uses a node's TLS configuration, or plain text if `security` is nil.
     package init(_ security: NodeTLS?) {
         self.transport = Transport(security)
     }
@@ -51,7 +53,9 @@ package struct ExchangeTrial {
         )
     }
 
-    /// Takes batches until the other end has sent all; `announce` gets the port that it connects to.
+    /// Receives batches until the other end has sent all of them.
+    ///
+    /// `announce` is called with the listening port.
     package func receive(clock: some MonotonicClock, announce: (Int) throws -> Void) throws -> Figures {
         defer { self.transport.close() }
         let wakeup = Wakeup()
@@ -86,7 +90,7 @@ package struct ExchangeTrial {
         return figures
     }
 
-    /// Sends full batches of at least so many bytes, and returns when the other end has them.
+    /// Sends full batches with a total of at least `byteCount` bytes, and returns when the other end has received them.
     package func send(byteCount: Int, to port: Int) throws {
         defer { self.transport.close() }
         let wakeup = Wakeup()
@@ -99,7 +103,7 @@ package struct ExchangeTrial {
             windowBytes: 0
         )
         exchange.connect(self.transport)
-        // The same again and again, as nobody changes it: making batches isn't what is measured.
+        // Reuse one unchanging batch, so that creating batches is not part of the measurement.
         let batch = Self.makeBatch()
         var rest = byteCount
         while rest > 0 {
@@ -110,14 +114,13 @@ package struct ExchangeTrial {
             }
         }
         outlet.close()
-        // The other end closes the connection once it has all.
+        // The other end closes the connection once it has received everything.
         while outlet.failure == nil { wakeup.wait(milliseconds: 10) }
     }
 
-    /// Reads bytes as if they came over a connection, in pieces of so many: a way in for bytes that somebody makes up.
+    /// Parses arbitrary bytes as if they arrived over a connection in chunks of `piece` bytes.
     ///
-    /// - Returns: How many frames they have.
-    /// - Throws: What is wrong with them.
+    /// Returns the number of frames, and throws if the bytes are malformed.
     package static func countFrames(in bytes: [UInt8], piece: Int) throws -> Int {
         var frames = FrameReader(token: Self.token, batchBytesLimit: Self.windowBytes)
         let source = ArraySource(bytes, piece: piece)
@@ -137,7 +140,7 @@ package struct ExchangeTrial {
     }
 }
 
-/// Gives bytes in pieces, as a network does.
+/// A byte source that returns an array in chunks, as a network would.
 final class ArraySource: ByteSource {
     private var rest: ArraySlice<UInt8>
     private let piece: Int

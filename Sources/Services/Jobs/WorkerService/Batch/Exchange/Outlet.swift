@@ -3,11 +3,14 @@ internal import Platform
 internal import Synchronization
 internal import WireFormat
 
-/// The way to a subtask in another process: an ``Inbox`` as far as its producers can tell.
+/// The sending side of a channel to a subtask in another process.
 ///
-/// What is on its way is at most the window that the other side has promised; a batch that is larger than that goes alone.
+/// To its producers, it behaves like an ``Inbox``.
 ///
-/// Isolation: any number of producers; the exchange's thread answers for the other side.
+/// The data in flight is limited to the window that the receiver has granted. A batch that is larger than the window is
+/// sent alone.
+///
+/// Isolation: any number of producers. The exchange's thread acts for the receiver.
 final class Outlet: BatchTarget, ExchangeWay {
     private struct State {
         var way = WindowedChannel()
@@ -15,7 +18,7 @@ final class Outlet: BatchTarget, ExchangeWay {
         var failure: JobFailure?
     }
 
-    /// The index of the subtask.
+    /// The index of the receiving subtask.
     let channel: Int
     private let state: Mutex<State>
 
@@ -28,7 +31,7 @@ final class Outlet: BatchTarget, ExchangeWay {
         let rows = SentRows(batch: batch)
         return self.state.withLock { state in
             guard let sender = state.way.sender(for: rows.batch.count, producer: producer) else { return false }
-            // Under the lock, so that the end of the channel comes behind all of its batches.
+            // Send under the lock, so that the end of the channel follows all of its batches.
             sender.send(rows, on: self.channel)
             return true
         }
@@ -46,7 +49,7 @@ final class Outlet: BatchTarget, ExchangeWay {
     func attach(_ sender: ExchangeSender) {
         self.state.withLock { state in
             state.way.attach(sender)
-            // Producers without a single batch may have closed before.
+            // Producers that had no batches may have closed already.
             if state.openProducers == 0 { sender.sendEnd(of: self.channel) }
         }
     }

@@ -5,22 +5,24 @@ internal import Platform
 internal import Storage
 internal import WireFormat
 
-/// Sends what readers have stored here to the subtasks behind the shuffle.
+/// A subtask that sends the outputs stored on this worker to the downstream subtasks.
 ///
-/// One that takes nothing just now keeps none of the others waiting.
+/// A receiver that is full does not block the others.
 ///
 /// Isolation: one worker thread.
 final class OutputServer: Subtask {
-    /// The way to one subtask, and how far it has got.
+    /// The route to one subtask, and the progress of sending to it.
     private struct Way {
         let channel: Int
         let target: any BatchTarget
 
-        /// Of the next output, and what is left of the one before.
+        /// The index of the next output.
+        ///
+        /// `blocks` holds the remaining blocks of the previous one.
         var next = 0
         var blocks: ArraySlice<ShuffleFile.Block> = []
 
-        /// Refused for want of room.
+        /// A batch that the target rejected because it was full.
         var refused: RecordBatch?
         var isClosed = false
     }
@@ -33,22 +35,26 @@ final class OutputServer: Subtask {
     private let report: any WorkerReport
     private let isStopped: @Sendable () -> Bool
 
-    /// Where the next step begins.
+    /// The position at which the next step starts.
     private var turn: Int
 
-    /// Batches sent before the thread looks at its other subtasks again.
+    /// The number of batches to send before yielding to the thread's other subtasks.
     private static let batchesPerStep = 16
 
-    /// Batches that wait here for room at most, and their bytes, unless there is only one.
+    /// The limits on the number and size of rejected batches held here.
+    ///
+    /// A single batch may exceed the size limit.
     private static let refusedLimit = 8
     private static let refusedBytesLimit = 4 << 20
 
+    /// Creates a server.
+    ///
     /// - Parameters:
-    ///   - outputs: What is sent.
-    ///   - store: Where it is.
-    ///   - targets: Where it goes, by channel.
-    ///   - turn: The channel that is served first: servers that begin at different ones fill different inboxes.
-    ///   - wiring: What it is connected to.
+    ///   - outputs: The outputs to send.
+    ///   - store: The store that holds them.
+    ///   - targets: The destinations, by channel.
+    ///   - turn: The channel to serve first. Servers that start at different channels fill different inboxes.
+    ///   - wiring: The connections to the worker.
     init(
         _ outputs: [ShuffleOutput.ID],
         of store: OutputStore,
@@ -79,7 +85,7 @@ final class OutputServer: Subtask {
 
     private var hasFailed = false
 
-    /// - Returns: False where there is no room, or nothing to send.
+    /// Sends one batch, or returns false if the target is full or there is nothing to send.
     private func sendNext(on way: Int) -> Bool {
         guard !self.ways[way].isClosed, self.ways[way].target.failure == nil,
             let batch = self.ways[way].refused ?? self.read(on: way)
@@ -92,7 +98,7 @@ final class OutputServer: Subtask {
         return true
     }
 
-    /// The next batch for a way; nil where there is none, or too many wait.
+    /// Returns the next batch for a route, or nil if there is none or too many rejected batches are pending.
     private func read(on way: Int) -> RecordBatch? {
         let refused = self.ways.compactMap(\.refused)
         guard refused.count < Self.refusedLimit, refused.reduce(0, { $0 + $1.count }) < Self.refusedBytesLimit else {
@@ -121,7 +127,9 @@ final class OutputServer: Subtask {
         }
     }
 
-    /// Opens the file each time: there are more ways than a process may have files.
+    /// Reads the next block.
+    ///
+    /// The file is reopened each time, because there may be more routes than a process may have open files.
     private func readBlock(on way: Int) -> RecordBatch? {
         guard let block = self.ways[way].blocks.popFirst() else { return nil }
         let output = self.outputs[self.ways[way].next - 1]
@@ -135,7 +143,9 @@ final class OutputServer: Subtask {
         }
     }
 
-    /// Whoever waits for the rest is started again with others.
+    /// Reports a lost output.
+    ///
+    /// The subtasks that are waiting for the rest of it are restarted.
     private func fail(_ output: ShuffleOutput.ID, _ error: SpillError) {
         self.hasFailed = true
         self.report.lose(output, JobFailure(.transient, message: error.message))

@@ -6,9 +6,11 @@ internal import Storage
 internal import Synchronization
 internal import WireFormat
 
-/// What the readers of a job have stored in a directory: written by one worker, found by those that come after it there.
+/// A directory of the outputs that a job's readers have stored.
 ///
-/// The name of each file begins with the job's key, by which outputs of the same input under the same program are known.
+/// One worker writes an output, and later workers on the same node can find it.
+///
+/// Each file name starts with the job's key, which identifies outputs of the same program on the same input.
 ///
 /// Isolation: any thread.
 package final class OutputStore: Sendable {
@@ -17,22 +19,28 @@ package final class OutputStore: Sendable {
     private let key: String
     private let entropy: any Entropy
 
-    /// How long a full disk is waited for: other nodes go on meanwhile, and somebody may make room.
+    /// The time to wait for space on a full disk.
+    ///
+    /// Other nodes continue in the meantime, and space may be freed.
     private let spaceMilliseconds: Int64
     private static let spaceLookMilliseconds: Int64 = 200
 
-    /// Those that were written or found here; nil where nobody has opened one yet.
+    /// The outputs that were written or found here.
+    ///
+    /// A value is nil until the file is opened.
     private let files = Mutex<[ShuffleOutput.ID: ShuffleFile?]>([:])
 
     private static let suffix = ".shuffle"
 
-    /// What a writer holds until it is written in the order of its channels.
+    /// The number of bytes that a writer buffers before it writes them in channel order.
     private static let bufferBytes = 4 << 20
 
-    /// So much is written as it is, and what comes behind it compressed.
+    /// The number of bytes that are written uncompressed.
     ///
-    /// The first gigabyte is sent on before the system needs the memory in which it still lies; beyond that a disk takes longer
-    /// than the processor.
+    /// Everything after that is compressed.
+    ///
+    /// The first gigabyte is sent while it is still in the page cache. Beyond that, the disk is slower than
+    /// compression.
     private static let plainBytesLimit: Int64 = 1 << 30
     private let writtenBytes = Atomic<Int64>(0)
 
@@ -54,7 +62,9 @@ package final class OutputStore: Sendable {
         "\(self.directory)/\(self.key)-\(String(id.rawValue, radix: 16))\(Self.suffix)"
     }
 
-    /// Begins an output; a full disk isn't waited for once `isCancelled` says so.
+    /// Starts an output.
+    ///
+    /// The writer stops waiting for a full disk once `isCancelled` returns true.
     func makeWriter(isCancelled: @escaping () -> Bool = { false }) throws(SpillError) -> OutputWriter {
         let id = ShuffleOutput.ID(rawValue: self.entropy.next())
         do throws(EnvironmentError) {
@@ -80,7 +90,7 @@ package final class OutputStore: Sendable {
         return OutputWriter(id: id, file: file, path: path) { self.writtenBytes.add($0, ordering: .relaxed) }
     }
 
-    /// What is there of the job, as far as it can be read.
+    /// Returns the job's readable outputs in the directory.
     package func find() -> [StoredOutput] {
         let names = (try? self.disk.list(self.directory)) ?? []
         return names.filter { $0.hasPrefix("\(self.key)-") && $0.hasSuffix(Self.suffix) }.compactMap { name in
@@ -101,7 +111,7 @@ package final class OutputStore: Sendable {
         return file
     }
 
-    /// Removes what was written or found here: nobody wants it any more.
+    /// Removes all outputs that were written or found here.
     package func removeAll() {
         let known = self.files.withLock { files in
             defer { files = [:] }
@@ -111,7 +121,7 @@ package final class OutputStore: Sendable {
     }
 }
 
-/// Writes one output of an ``OutputStore``.
+/// A writer for one output of an ``OutputStore``.
 final class OutputWriter {
     let id: ShuffleOutput.ID
     private let file: ShuffleFileWriter

@@ -2,7 +2,7 @@ package import JobsCore
 internal import CoreTypes
 internal import WireFormat
 
-/// What a reader has stored, and what it took.
+/// An output that a reader has stored, with the metrics of the work that produced it.
 package struct StoredOutput: Hashable, Sendable {
     package let output: ShuffleOutput
     package let figures: WorkFigures

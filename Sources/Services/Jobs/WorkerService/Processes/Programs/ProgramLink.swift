@@ -5,7 +5,7 @@ internal import WireFormat
 /// The worker's end of the connection to the manager of the program that it runs.
 ///
 /// ## Order of calls
-/// ``connect()`` once. Closures are called on the transport's thread, and return at once.
+/// Call ``connect()`` once. The closures are called on the transport's thread and must not block.
 package final class ProgramLink: Sendable {
     private let transport: Transport
     private let manager: WorkerAddress
@@ -14,13 +14,15 @@ package final class ProgramLink: Sendable {
     private let end: @Sendable (String) -> Void
     private let link = Mutex<MessageLink?>(nil)
 
+    /// Creates a link that is not connected yet.
+    ///
     /// - Parameters:
-    ///   - manager: Where the manager takes connections.
-    ///   - token: What the workers of the program know.
-    ///   - life: Which worker of the program this is.
-    ///   - security: Of the node that this process works for.
-    ///   - receive: Takes what the manager says.
-    ///   - end: Is called when the connection has ended, or couldn't be made, with the reason.
+    ///   - manager: The address on which the manager listens.
+    ///   - token: The secret that the program's workers share.
+    ///   - life: The incarnation of this worker.
+    ///   - security: The TLS configuration of the node that this process works for.
+    ///   - receive: Called with each command from the manager.
+    ///   - end: Called with the reason when the connection has ended or could not be opened.
     package init(
         manager: (host: String, port: Int),
         token: JobToken,
@@ -58,10 +60,12 @@ package final class ProgramLink: Sendable {
 
     package func send(_ news: ProgramNews) { self.link.withLock { $0 }?.send(news.bytes) }
 
-    /// Sends, and returns when the system has taken the message; not from a closure.
+    /// Sends an event and waits until the operating system has accepted it.
+    ///
+    /// Do not call this from one of the closures.
     package func sendAndWait(_ news: ProgramNews) { _ = self.link.withLock { $0 }?.sendAndWait(news.bytes) }
 
-    /// Calls `body` on the transport's thread again and again.
+    /// Calls `body` periodically on the transport's thread.
     package func every(milliseconds: Int64, _ body: @escaping @Sendable () -> Void) {
         self.transport.every(milliseconds: milliseconds, body)
     }

@@ -3,10 +3,11 @@ package import SecureChannels
 internal import Synchronization
 internal import WireFormat
 
-/// The manager's end of the connection to the one worker that runs a program with streams.
+/// The manager's end of the connection to the single worker that runs a program with streams.
 ///
 /// ## Order of calls
-/// `listen` once, ``close()`` last and not from a closure. Closures are called on the transport's thread, and return at once.
+/// Call `listen` once, and ``close()`` last but not from a closure. The closures are called on the transport's thread
+/// and must not block.
 package final class ProgramListener: Sendable {
     private let transport: Transport
     private let token: JobToken
@@ -15,9 +16,10 @@ package final class ProgramListener: Sendable {
     private let receive: @Sendable (ProgramNews, _ answer: @escaping @Sendable (ProgramOrder) -> Void) -> Void
     private let link = Mutex<MessageLink?>(nil)
 
-    /// Takes the connection of the worker that knows the token, and tells it what to run.
+    /// Creates a listener that accepts the worker that knows the token, and tells it what to run.
     ///
-    /// `firstOrders` are sent when it has come. `receive` gets what the worker says, but for its first message, and a way to answer.
+    /// `firstOrders` are sent when the worker has connected. `receive` is called with each of the worker's messages
+    /// after the first, and with a function for replying.
     package init(
         token: JobToken,
         life: Int,
@@ -32,18 +34,16 @@ package final class ProgramListener: Sendable {
         self.receive = receive
     }
 
-    /// Begins to take connections.
-    ///
-    /// - Returns: The port for them.
+    /// Starts accepting connections and returns the port.
     package func listen(on host: String) throws(EnvironmentError) -> Int {
         try self.transport.listen(on: host) { self.makeInput() }
     }
 
     package func send(_ order: ProgramOrder) { self.link.withLock { $0 }?.send(order.bytes) }
 
-    /// Ends the connection, and with it the worker.
+    /// Closes the connection, which makes the worker exit.
     package func close() {
-        // Whoever still answers a worker finds nobody.
+        // Late replies to the worker are dropped.
         self.link.withLock { $0 = nil }
         self.transport.close()
     }
@@ -55,12 +55,14 @@ package final class ProgramListener: Sendable {
             MessageAssembler.Receiver(
                 open: { connection.link = $0 },
                 take: { try self.take(ProgramNews($0), from: connection) },
-                // That a worker is gone is heard from the node that it ran on.
+                // The worker's node reports its exit.
                 close: { _ in connection.link = nil }
             )
         )
     }
 
+    /// The state of one connection.
+    ///
     /// Isolation: the transport's thread.
     private final class Connection {
         var link: MessageLink?

@@ -3,23 +3,31 @@ package import CoreTypes
 package import Telemetry
 package import WireFormat
 
-/// What a worker needs to know of the program that it runs.
+/// The description of the program that a worker runs.
 package struct ProgramDescription: Hashable, Sendable {
-    /// The program, as messages call it, and its text.
+    /// The name by which messages refer to the program.
+    ///
+    /// `source` is its text.
     package var sourceName = ""
     package var source: [UInt8] = []
     package var parameters: [String: String] = [:]
 
-    /// As its submitter gave them, but for the processes: as many as run its streams, the one with the program among them.
+    /// The submitted settings.
+    ///
+    /// The worker count is replaced by the actual number of processes, including the one that runs the program.
     package var settings = RunSettings()
 
-    /// On which those processes are.
+    /// The number of machines on which those processes run.
     package var machineCount = 1
 
-    /// The savepoint that streams begin from which have no checkpoint yet; empty: none.
+    /// The savepoint from which streams without a checkpoint start.
+    ///
+    /// Empty if there is none.
     package var savepoint = ""
 
-    /// The one job of the program that is meant, and its evaluated options; empty: the program runs as a whole.
+    /// The single job of the program to run, or empty to run the whole program.
+    ///
+    /// `optionValues` holds its evaluated options.
     package var job = ""
     package var optionValues: [UInt8] = []
 
@@ -28,22 +36,31 @@ package struct ProgramDescription: Hashable, Sendable {
     package init() {}
 }
 
-/// What the manager of a program with streams tells the worker that runs it.
+/// A command from the manager of a program with streams to the worker that runs it.
 package enum ProgramOrder: Hashable, Sendable {
-    /// The spans of the program are wanted, below this one; `place` is what people call the worker. Comes before all others, or never:
-    /// workers of an older version don't know it.
+    /// Report the program's spans as children of this context.
+    ///
+    /// `place` is the worker's display name.
+    ///
+    /// This command precedes all others. It is not sent to workers of older versions, which do not know it.
     case trace(TraceContext, place: String)
-    /// The first of all that know it.
+    /// Run the program.
+    ///
+    /// This is the first command apart from `trace`.
     case run(ProgramDescription)
-    /// A checkpoint exists.
+    /// A checkpoint has been committed.
     case stored(stream: String, number: Int64)
-    /// Stop behind a last checkpoint.
+    /// Stop after a final checkpoint.
     case stop
-    /// The manager is there; comes every second.
+    /// The manager's heartbeat, sent every second.
     case alive
-    /// A worker that was hired by this number has ended, in this way.
+    /// The additional worker that was requested under this number has ended.
+    ///
+    /// `how` describes its exit.
     case workerEnded(UInt64, how: String)
-    /// Start or cancel a stream; sent only if the job of the description is ``StreamRequest/jobName``.
+    /// Start or cancel a stream.
+    ///
+    /// This is sent only if the job of the description is ``StreamRequest/jobName``.
     case stream(StreamRequest)
 
     private enum Tag: UInt8 {
@@ -94,21 +111,27 @@ package enum ProgramOrder: Hashable, Sendable {
     }
 }
 
-/// What a worker tells the manager of the program that it runs.
+/// An event that a worker reports to the manager of the program that it runs.
 package enum ProgramNews: Hashable, Sendable {
-    /// The first: it belongs to the program.
+    /// The first message, which identifies the worker as belonging to the program.
     case join(JobToken, life: Int)
-    /// A checkpoint is on this worker's disk, which waits until it exists.
+    /// A checkpoint is on this worker's disk, and the worker is waiting for it to be committed.
     case published(stream: String, number: Int64, digest: UInt64)
-    /// A ``StreamStatus`` of each stream, as text; comes every second.
+    /// The ``StreamStatus`` of each stream as text, sent every second.
     case progress([String])
-    /// The program has come to its end, and nothing of it runs any more; the rest is for people.
+    /// The program has ended completely.
+    ///
+    /// `detail` is its result for display to users.
     case ended(JobState, detail: String)
-    /// A stream wants another worker, which finds this one there; the number names it.
+    /// A stream requests another worker, which connects to this one at the given address.
+    ///
+    /// The number identifies the request.
     case request(UInt64, WorkerID, WorkerAddress, JobToken)
-    /// It isn't needed any more.
+    /// The worker that was requested under this number is no longer needed.
     case release(UInt64)
-    /// One of its spans has begun, or ended: only where they are wanted.
+    /// A span has started or ended.
+    ///
+    /// This is sent only if the manager has requested tracing.
     case span(RecordedSpan)
     /// The stream of a ``StreamRequest`` has ended without a failure.
     case streamEnded(UInt64, detail: String)
@@ -118,7 +141,9 @@ package enum ProgramNews: Hashable, Sendable {
         case published, progress, ended, request, release, span, streamEnded
     }
 
-    /// Grows with every change of a message: the two sides must be the same there.
+    /// The protocol version, which increases with every change to a message.
+    ///
+    /// Both sides must have the same version.
     private static let version: UInt16 = 3
 
     package var bytes: [UInt8] {

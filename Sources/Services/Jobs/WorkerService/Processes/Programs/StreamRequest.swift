@@ -2,7 +2,9 @@ internal import WireFormat
 
 /// A stream that the top level of a program has submitted on the manager, for the program's worker to run.
 package struct StreamRequest: Hashable, Sendable {
-    /// Identifies the submission; the same request is sent again when it is cancelled.
+    /// The number that identifies the submission.
+    ///
+    /// The same request is sent again when it is cancelled.
     package let number: UInt64
     package let name: String
 

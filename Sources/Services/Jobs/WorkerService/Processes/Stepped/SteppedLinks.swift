@@ -8,16 +8,16 @@ struct SteppedLinks: RegionLinks {
     let plan: ExchangePlan
     let ways: [SteppedWay]
 
-    /// Before the subtasks here that take records, by their indices.
+    /// The inboxes of the local downstream subtasks, by subtask index.
     let inboxes: [Int: Inbox]
 
-    /// Everybody has what was sent.
+    /// Does nothing, because everything that was sent has already been delivered.
     func close() {}
 
-    /// This worker is gone: what is still to come won't.
+    /// Fails the receivers that still expect input, because this worker has been lost.
     func breakOff() { for way in self.ways { way.breakOff("its sender was lost") } }
 
-    /// Another worker is gone.
+    /// Fails the routes to another worker that has been lost.
     func lose(_ place: Int) {
         for way in self.ways where self.plan.consumers[way.channel] == place { way.fail("worker \(place) was lost") }
     }
@@ -25,7 +25,7 @@ struct SteppedLinks: RegionLinks {
 
 extension SteppedWay: RegionWay {}
 
-/// What a stepped worker has said, until somebody takes it to the job's manager.
+/// A queue of a stepped worker's messages that have not been delivered to the job's manager yet.
 final class SteppedNews: ManagerWay {
     private let messages = Mutex<[WorkerMessage]>([])
 
@@ -33,6 +33,6 @@ final class SteppedNews: ManagerWay {
 
     func sendAndWait(_ message: WorkerMessage) { self.send(message) }
 
-    /// The oldest message that wasn't taken.
+    /// Removes and returns the oldest message.
     func next() -> WorkerMessage? { self.messages.withLock { $0.isEmpty ? nil : $0.removeFirst() } }
 }

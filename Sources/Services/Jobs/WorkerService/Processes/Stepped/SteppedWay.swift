@@ -3,16 +3,16 @@ internal import Platform
 internal import Synchronization
 internal import WireFormat
 
-/// The way from one stepped worker to a subtask of another, without a connection in between.
+/// The in-memory route from one stepped worker to a subtask of another.
 final class SteppedWay: BatchTarget {
     private struct State {
-        /// Nil before it is connected, and when the other end is gone.
+        /// The receiver's inbox, or nil before the route is connected and after the receiver is lost.
         var inbox: Inbox?
         var openProducers: Int
         var failure: JobFailure?
     }
 
-    /// The index of the subtask.
+    /// The index of the receiving subtask.
     let channel: Int
     private let state: Mutex<State>
 
@@ -21,7 +21,9 @@ final class SteppedWay: BatchTarget {
         self.state = Mutex(State(openProducers: producerCount))
     }
 
-    /// `inbox`: Nil where the other worker is gone.
+    /// Connects the route.
+    ///
+    /// `inbox` is nil if the other worker has been lost.
     func connect(_ inbox: Inbox?) {
         self.state.withLock { $0.inbox = inbox }
         if inbox == nil { self.fail("it was lost") }
@@ -42,7 +44,7 @@ final class SteppedWay: BatchTarget {
 
     var failure: JobFailure? { self.state.withLock { $0.failure } }
 
-    /// The other end is gone.
+    /// Fails the route because the receiver has been lost.
     func fail(_ reason: String) {
         self.state.withLock { state in
             state.inbox = nil
@@ -50,7 +52,7 @@ final class SteppedWay: BatchTarget {
         }
     }
 
-    /// This end is gone: what is still to come won't.
+    /// Fails the receiver if it still expects input, because the sender has been lost.
     func breakOff(_ reason: String) {
         let inbox = self.state.withLock { state -> Inbox? in
             defer { state.inbox = nil }

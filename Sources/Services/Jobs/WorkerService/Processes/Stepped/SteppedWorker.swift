@@ -3,12 +3,13 @@ internal import Engine
 internal import Environment
 internal import JobPlan
 
-/// A worker of a job without threads, connections or a clock: somebody else says what it does next.
+/// A simulated worker without threads, connections or a clock, which the caller advances step by step.
 ///
-/// Its regions and subtasks are those of a ``WorkerSession``. So a job can be run in another order each time, and in the same again.
+/// It has the same regions and subtasks as a ``WorkerSession``, so a job can be run with different interleavings, each
+/// of which is reproducible.
 ///
 /// ## Order of calls
-/// ``take(_:among:)`` and ``step(_:)`` in any order, ``end()`` last; after that it says and does nothing more.
+/// Call ``take(_:among:)`` and ``step(_:)`` in any order, and ``end()`` last. After that, the worker does nothing.
 ///
 /// Isolation: one thread.
 package final class SteppedWorker {
@@ -16,11 +17,11 @@ package final class SteppedWorker {
     private let news = SteppedNews()
     private let regions: WorkerRegions<SteppedLinks>
 
-    /// Of the regions that have begun.
+    /// The subtasks of the regions that have started.
     private var subtasks: [SteppedSubtasks] = []
     private var hasEnded = false
 
-    /// `prepared`: What it runs; one thread is enough.
+    /// Creates a single-threaded worker that runs the `prepared` job.
     package init(_ id: WorkerID, _ prepared: PreparedJob) {
         self.id = id
         self.regions = WorkerRegions(prepared, threadCount: 1, manager: self.news)
@@ -28,10 +29,10 @@ package final class SteppedWorker {
         self.news.send(.ready(found))
     }
 
-    /// What it has to say to the job's manager, the oldest first.
+    /// Removes and returns the oldest message for the job's manager.
     package func nextMessage() -> WorkerMessage? { self.hasEnded ? nil : self.news.next() }
 
-    /// Has one of its subtasks do a little; `choice` says which.
+    /// Runs one step of the subtask that `choice` selects.
     package func step(_ choice: Int) {
         let places = self.subtasks.flatMap { region in (0..<region.count).map { (region, $0) } }
         guard !self.hasEnded, !places.isEmpty else { return }
@@ -39,7 +40,9 @@ package final class SteppedWorker {
         region.step(subtask)
     }
 
-    /// Does what the manager says; `others` are the workers of the job as they are now, by their places.
+    /// Executes a message from the manager.
+    ///
+    /// `others` holds the job's current workers by index.
     package func take(_ message: ManagerMessage, among others: [Int: SteppedWorker]) {
         guard !self.hasEnded else { return }
         do {
@@ -67,7 +70,7 @@ package final class SteppedWorker {
         func start(_ worker: Worker) { self.worker.subtasks.append(worker.makeSteps()) }
     }
 
-    /// As when its process is killed: nothing of it is finished.
+    /// Ends the worker as if its process were killed, without finishing any work.
     package func end() {
         self.hasEnded = true
         for links in self.regions.links { links.breakOff() }
@@ -75,7 +78,7 @@ package final class SteppedWorker {
         self.subtasks = []
     }
 
-    /// Another worker was lost: nothing more gets there.
+    /// Fails the routes to another worker that has been lost.
     package func lose(_ place: Int) {
         for links in self.regions.links { links.lose(place) }
     }

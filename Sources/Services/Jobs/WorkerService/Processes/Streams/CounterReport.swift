@@ -2,32 +2,34 @@ internal import Engine
 internal import Synchronization
 internal import WireFormat
 
-/// What the subtasks of one process have done so far, for the counters of their stream's manager.
+/// A report of the work that the subtasks of one process have done so far, for the counters of the stream's manager.
 package struct CounterReport: Hashable, Sendable {
-    /// As ``StreamCounters/sums`` has them.
+    /// The totals, in the order of ``StreamCounters/sums``.
     var sums: [Int64]
 
-    /// Of the subtasks in that process, by their number.
+    /// The source metrics of the subtasks in that process, by subtask number.
     var sources: [Int: StreamCounters.PerSubtask]
 
-    /// By slot.
+    /// The state metrics, by slot.
     var states: [Int: StreamCounters.State]
 
-    /// By the place of the subtask's meter.
+    /// The operator metrics, by the index of the subtask's meter.
     var meters: [Int: OperatorWork]
     var blocked: Set<StreamSubtaskID>
 
-    /// How far behind its reading subtasks are, where some wait for others.
+    /// The lowest event time of each reading subtask, if some subtasks wait for others.
     var leastTimes: [Int: Int64]
 
-    /// By the place of the subtask's meter; the last part of a message, which earlier versions do not send.
+    /// The findings, by the index of the subtask's meter.
+    ///
+    /// They are the last part of the message, and earlier versions do not send them.
     var findings: [Int: OperatorFindings] = [:]
 
     static let sumCount = 10
 }
 
 extension StreamCounters {
-    /// What the subtasks of these numbers have done, which run here.
+    /// Returns a report for the local subtasks with these numbers.
     func report(of subtasks: Range<Int>, leastTimes: [Int64]) -> CounterReport {
         let parallelism = self.perSubtask.withLock { $0.count }
         let sources = self.perSubtask.withLock { all in subtasks.map { ($0, all[$0]) } }
@@ -49,7 +51,9 @@ extension StreamCounters {
         )
     }
 
-    /// Takes over what another process reports; `known` is what it reported before.
+    /// Merges the report of another process.
+    ///
+    /// `known` is its previous report.
     package func merge(_ report: CounterReport, after known: CounterReport?) {
         self.add(report.sums.indices.map { report.sums[$0] - (known?.sums[$0] ?? 0) })
         self.perSubtask.withLock { all in

@@ -8,42 +8,45 @@ internal import Platform
 package import SecureChannels
 internal import Synchronization
 
-/// Runs the subtasks of a stream in this process and in others, which it tells what the stream's thread says.
+/// An execution that runs the subtasks of a stream in this process and in others, and forwards the commands of the
+/// stream's thread to them.
 ///
-/// State and sinks are here: the others send what they keep and write. One that is lost ends all, and whoever runs the stream
-/// begins it again from its newest checkpoint.
+/// This process holds the state and the sinks, and the others send it their state and output. The loss of one process
+/// ends all of them, and the caller restarts the stream from its newest checkpoint.
 package final class DistributedStream: StreamExecution {
-    /// How a stream is spread.
+    /// The settings for distributing a stream over processes.
     package struct Settings: Sendable {
-        /// This one and the others: at least 2.
+        /// The number of processes including this one, at least 2.
         package var processCount = 2
 
-        /// Which life of the stream it is, from 1.
+        /// The incarnation of the stream, starting at 1.
         package var life = 1
 
-        /// What the others make the stream of.
+        /// The description from which the other processes build the stream.
         package var description = JobDescription()
 
-        /// Where they find this process.
+        /// The host at which the other processes reach this one.
         package var host = "127.0.0.1"
 
-        /// Of the node that this process works for; nil where its cluster has none.
+        /// The TLS configuration of the node that this process works for, or nil if the cluster has none.
         package var security: NodeTLS?
 
         package init() {}
     }
 
-    /// What becomes of the other processes.
+    /// The callbacks for starting the other processes and reporting on them.
     ///
-    /// Closures return at once.
+    /// They must not block.
     package struct Events: Sendable {
-        /// Starts one that connects to this port and knows the token; the last closure is called with how it ended.
+        /// Starts a process that connects to the port with the token.
+        ///
+        /// The last argument is called with a description of its exit.
         package let launch: Launch
-        /// The stream can't go on, for this reason, until it is begun again.
+        /// Reports the reason why the stream cannot continue until it is restarted.
         package let lose: @Sendable (String) -> Void
-        /// A subtask elsewhere has failed.
+        /// Reports that a subtask in another process has failed.
         package let fail: @Sendable (JobFailure) -> Void
-        /// For people.
+        /// Logs a human-readable message.
         package let note: @Sendable (String) -> Void
 
         package typealias Launch =
@@ -69,11 +72,11 @@ package final class DistributedStream: StreamExecution {
     private struct Member {
         var readiness = Readiness.awaited
 
-        /// Subtasks that run there.
+        /// The subtasks that are running in the process.
         var live: Set<StreamSubtaskID> = []
         var reported: CounterReport?
 
-        /// Nothing comes from it any more.
+        /// Whether the process has been lost.
         var isLost = false
         let server: MemberServer
     }
@@ -83,7 +86,7 @@ package final class DistributedStream: StreamExecution {
         var listener: WorkerListener?
         var exchange: StreamExchange?
 
-        /// Why it can't begin.
+        /// The reason why the stream cannot start.
         var problem: String?
         var queues: [UInt64: (place: Int, queue: ChunkQueue)] = [:]
         var lastQueue: UInt64 = 0
@@ -102,14 +105,18 @@ package final class DistributedStream: StreamExecution {
     private let state = Mutex(State())
     private let wakeup = Wakeup()
 
-    /// How long the others may take until they are connected; from then on the listener watches them.
+    /// The time that the other processes may take to connect.
+    ///
+    /// After that, the listener monitors them.
     private static let connectionLimit = Duration.seconds(60)
     private static let lookMilliseconds: Int64 = 1_000
 
-    /// How long it is waited for a word on how a process ended whose connection broke.
+    /// The time to wait for the exit status of a process whose connection was lost.
     private static let lossMilliseconds: Int64 = 300
 
-    /// `report` is told of the subtasks of all processes.
+    /// Creates the execution.
+    ///
+    /// `report` receives the reports of the subtasks in all processes.
     package init(
         stream: CompiledStream,
         endpoints: StreamEndpoints,
@@ -150,7 +157,7 @@ package final class DistributedStream: StreamExecution {
         }
     }
 
-    /// Starts the other processes, and returns when all channels between them are there.
+    /// Starts the other processes, and returns when all channels between them are set up.
     private func openAll() throws {
         let entropy = SystemEntropy()
         let token = JobToken(high: entropy.next(), low: entropy.next())
@@ -201,7 +208,7 @@ package final class DistributedStream: StreamExecution {
 
     private func worker(_ place: Int) -> WorkerID { WorkerID(place: place, life: self.settings.life) }
 
-    /// Takes connections of other processes' subtasks.
+    /// Accepts connections from the subtasks of other processes.
     private func listen(_ token: JobToken, _ exchange: StreamExchange) throws(EnvironmentError) -> WorkerAddress {
         let limit = self.stream.batchBytesLimit
         let surroundings = ExchangeReceiver.Surroundings(
@@ -249,12 +256,12 @@ package final class DistributedStream: StreamExecution {
         return (1..<self.settings.processCount).first { listener?.address(of: self.worker($0)) == nil }
     }
 
-    /// Why the other processes don't come to work.
+    /// An error that prevents the other processes from starting.
     private struct StartError: Error, CustomStringConvertible {
         let description: String
     }
 
-    // MARK: What the stream's thread says
+    // MARK: Commands from the stream's thread
 
     private func send(_ order: StreamOrder, to place: Int) {
         self.state.withLock { $0.listener }?.send(.stream(order), to: self.worker(place))
@@ -295,7 +302,7 @@ package final class DistributedStream: StreamExecution {
         self.close()
     }
 
-    /// Ends the other processes, as their connections to this one end.
+    /// Closes the connections to the other processes, which makes them exit.
     private func close() {
         let (members, queues, listener, exchange) = self.state.withLock { state in
             defer { (state.members, state.queues, state.listener, state.exchange) = ([:], [:], nil, nil) }
@@ -308,7 +315,7 @@ package final class DistributedStream: StreamExecution {
         self.transport.close()
     }
 
-    // MARK: What the others say, on the transport's thread
+    // MARK: Messages from other processes, on the transport's thread
 
     private func receive(_ message: WorkerMessage, from worker: WorkerID) {
         switch message {
@@ -354,7 +361,7 @@ package final class DistributedStream: StreamExecution {
         }
     }
 
-    /// - Returns: Whether it ran until now.
+    /// Marks a subtask as ended, and returns whether it was still running.
     private func end(_ subtask: StreamSubtaskID, at place: Int) -> Bool {
         self.state.withLock { $0.members[place]?.live.remove(subtask) != nil }
     }
@@ -368,7 +375,7 @@ package final class DistributedStream: StreamExecution {
         self.local.sourceAlignment?.note(figures.leastTimes)
     }
 
-    /// Has a worker send state that a subtask there handed over.
+    /// Requests from a worker the state that one of its subtasks has frozen for a checkpoint.
     private func ask(_ place: Int, for subtask: StreamSubtaskID, checkpoint: Int64, piece: Int) -> ChunkQueue {
         let queue = ChunkQueue { self.send(.stateTaken($0), to: place) }
         let number: UInt64? = self.state.withLock { state in
@@ -390,17 +397,19 @@ package final class DistributedStream: StreamExecution {
 
     private static let lossOfState = "the worker that had this state was lost"
 
-    /// A connection between the processes broke.
+    /// Handles a lost connection between the processes.
     private func lose(_ reason: String) {
-        // At the end all of them do.
+        // All connections close when the stream ends.
         guard self.state.withLock({ $0.exchange != nil }) else { return }
-        // One that died says more by how it ended.
+        // Wait briefly, because the exit status of a crashed process is a more informative reason.
         self.transport.after(milliseconds: Self.lossMilliseconds) {
             if self.state.withLock({ $0.exchange != nil }) { self.events.lose(reason) }
         }
     }
 
-    /// A worker is gone, or of no use: the stream can't go on where it had anything to do.
+    /// Handles a lost or unusable worker.
+    ///
+    /// The stream cannot continue if the worker still had work to do.
     private func lose(_ place: Int, _ reason: String) {
         let message = "worker \(place) \(reason)"
         let (isNeeded, lost, queues) = self.state.withLock { state in
@@ -414,7 +423,8 @@ package final class DistributedStream: StreamExecution {
             return (isNeeded, lost, queues.values.map(\.queue))
         }
         if isNeeded { self.events.lose(message) }
-        // After that: whoever waits for the worker gives up, and what it says would be taken for why the stream ended.
+        // Wake the waiters only now: they abort, and their errors would be mistaken for the reason why the stream
+        // ended.
         self.state.withLock { state in
             if state.problem == nil { state.problem = message }
         }

@@ -3,9 +3,11 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// What a worker asks the manager of its stream, each question with a thread that waits for the answer.
+/// The pending requests of a worker to the manager of its stream.
 ///
-/// Isolation: ``ask(_:)`` from any thread but the transport's; answers come on that.
+/// Each request blocks a thread until the reply arrives.
+///
+/// Isolation: call ``ask(_:)`` from any thread except the transport's, on which the replies arrive.
 final class ManagerQuestions: Sendable {
     private struct Waiting {
         let wakeup = Wakeup()
@@ -25,9 +27,9 @@ final class ManagerQuestions: Sendable {
         self.send = send
     }
 
-    /// Returns when there is an answer.
+    /// Sends a request and waits for the reply.
     ///
-    /// - Throws: It is that something failed, or nobody answers any more.
+    /// Throws if the reply is a failure or the connection has ended.
     func ask(_ question: StreamQuestion) throws(ConnectorError) -> StreamAnswer {
         let asked = self.state.withLock { state -> (number: UInt64, wakeup: Wakeup)? in
             guard !state.hasEnded else { return nil }
@@ -63,7 +65,7 @@ final class ManagerQuestions: Sendable {
         wakeup?.signal()
     }
 
-    /// Nobody answers any more.
+    /// Fails all pending and future requests.
     func end() {
         let wakeups = self.state.withLock { state in
             state.hasEnded = true
@@ -73,7 +75,7 @@ final class ManagerQuestions: Sendable {
     }
 }
 
-/// The disk of a stream's manager, where checkpoints lie.
+/// Read-only access to the disk of a stream's manager, where the checkpoints are stored.
 struct ManagerDisk: ReadOnlyDisk {
     let questions: ManagerQuestions
 

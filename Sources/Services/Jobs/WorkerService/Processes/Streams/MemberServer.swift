@@ -4,18 +4,20 @@ internal import Platform
 internal import Storage
 internal import Synchronization
 
-/// Answers what one worker of a stream asks its manager: reads files of the checkpoint that it goes on from, and writes what its
-/// subtasks write, on a thread of its own.
+/// A server in a stream's manager for the requests of one worker.
 ///
-/// Isolation: any thread; `close` last.
+/// On a dedicated thread, it reads the files of the checkpoint being restored and writes the output of the worker's
+/// subtasks.
+///
+/// Isolation: any thread. Call `close` last.
 final class MemberServer: Sendable {
     private let send: @Sendable (StreamOrder) -> Void
     private let thread: WorkThread
 
-    /// Only the thread uses them.
+    /// The open writers and file, which only the server's thread uses.
     private let resources: Mutex<Resources>
 
-    /// `directory`: The only files that are read lie below it; nil: none.
+    /// Creates a server that reads only files below `directory`, or no files if it is nil.
     init(
         endpoints: StreamEndpoints,
         directory: String?,
@@ -26,7 +28,9 @@ final class MemberServer: Sendable {
         self.resources = Mutex(Resources(endpoints: endpoints, directory: directory, send: send))
     }
 
-    /// Each thread of the worker waits for the answer before it asks again.
+    /// Enqueues a request.
+    ///
+    /// Each thread of the worker waits for the reply before it sends another request.
     func add(_ number: UInt64, _ question: StreamQuestion) {
         self.thread.post {
             let answer = self.resources.withLock { resources in
@@ -40,14 +44,14 @@ final class MemberServer: Sendable {
         }
     }
 
-    /// Gives up what isn't delivered; returns when the thread has ended.
+    /// Discards undelivered output, and returns when the thread has exited.
     func close() {
         self.thread.post { self.resources.withLock { $0.close() } }
         self.thread.drain()
         self.thread.close()
     }
 
-    /// What the worker uses here: writers, and the file that it reads.
+    /// The resources that the worker uses in this process: its writers and the file that it is reading.
     private struct Resources {
         let endpoints: StreamEndpoints
         let directory: String?
@@ -117,12 +121,14 @@ final class MemberServer: Sendable {
             }
         }
 
-        /// Files are read one after the other, each from its beginning to its end.
+        /// Calls `body` with an open file.
+        ///
+        /// Only the last file stays open, because files are read one at a time from start to end.
         private mutating func withFile<Result>(
             _ path: String,
             _ body: (any DiskFile) throws(EnvironmentError) -> Result
         ) throws(ConnectorError) -> Result {
-            // The directory itself may be named with dots.
+            // Check only the part after the directory, whose own path may contain dots.
             guard let directory = self.directory, path.hasPrefix("\(directory)/"),
                 !path.utf8.dropFirst(directory.utf8.count).split(separator: UInt8(ascii: "/"))
                     .contains(where: { $0.elementsEqual("..".utf8) })
@@ -157,7 +163,7 @@ final class MemberServer: Sendable {
 }
 
 extension StreamEndpoints {
-    /// Nil where the stream has no such sink.
+    /// Returns the sink with the given name, or nil if the stream has none.
     func sink(_ name: WrittenOutput.Sink) -> (any StreamSink)? {
         switch name {
         case .output: self.sink
@@ -168,7 +174,9 @@ extension StreamEndpoints {
         }
     }
 
-    /// All sinks, by what checkpoints call them; side outputs in the order of the definition.
+    /// All sinks with the names that checkpoints use for them.
+    ///
+    /// Side outputs are in the order of their definition.
     package var sinks: [(name: WrittenOutput.Sink, sink: any StreamSink)] {
         let names: [WrittenOutput.Sink] =
             [.output, .alerts, .late, .deadLetters] + self.sides.map { .side($0.name) }

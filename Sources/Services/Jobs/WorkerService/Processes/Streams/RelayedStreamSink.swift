@@ -1,7 +1,9 @@
 internal import ConnectorKit
 internal import Synchronization
 
-/// Stands for a sink of a stream in a process that doesn't write to it: the stream's manager does.
+/// A proxy for a stream's sink in a worker process.
+///
+/// The stream's manager writes to the actual sink.
 final class RelayedStreamSink: StreamSink {
     private let sink: WrittenOutput.Sink
     let recordForm: OutputForm
@@ -28,7 +30,7 @@ final class RelayedStreamSink: StreamSink {
     }
 }
 
-/// The writers of a process that have their other half at the stream's manager.
+/// The registry of a process's writers whose counterparts are in the stream's manager.
 ///
 /// Isolation: any thread.
 final class SinkRelay: Sendable {
@@ -39,7 +41,7 @@ final class SinkRelay: Sendable {
         self.questions = questions
     }
 
-    /// - Returns: The number of a new writer.
+    /// Registers a writer and returns its number.
     func add(_ wake: @escaping @Sendable () -> Void) -> Int {
         self.wakes.withLock { wakes in
             wakes.append(wake)
@@ -53,12 +55,14 @@ final class SinkRelay: Sendable {
     }
 }
 
-/// Asks the manager for each call: its subtask waits for a way through the network as it would for a disk.
+/// A writer that forwards each call to the manager.
+///
+/// Its subtask blocks for the network round trip as it would for a disk.
 private final class RelayedStreamWriter: StreamWriter {
     private let number: Int
     private let questions: ManagerQuestions
 
-    /// Of records in one message.
+    /// The size limit for the records in one message.
     private static let bytesLimit = 1 << 20
 
     init(_ number: Int, _ questions: ManagerQuestions) {
@@ -96,7 +100,7 @@ private final class RelayedStreamWriter: StreamWriter {
     }
 
     func close() {
-        // Where nobody answers, nothing is left to be closed.
+        // If the manager does not reply, there is nothing left to close.
         _ = try? self.questions.ask(.close(self.number))
     }
 }

@@ -2,9 +2,9 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// State that a subtask in another process handed over, which is sent while it is written.
+/// The frozen state of a subtask in another process, which is transferred while it is being written.
 struct RemoteState: FrozenState {
-    /// Asks for it; what comes is put into the queue.
+    /// A function that requests the state and returns the queue that receives it.
     let request: @Sendable () -> ChunkQueue
 
     func encode(_ write: ([UInt8]) throws -> Void) throws {
@@ -14,17 +14,17 @@ struct RemoteState: FrozenState {
     }
 }
 
-/// Why state of another process didn't come as a whole.
+/// An error indicating that the state from another process arrived incomplete.
 struct RemoteStateError: Error, CustomStringConvertible {
     let description: String
 }
 
-/// The chunks of one piece of state, between the connection that they come over and the thread that writes them.
+/// A queue that passes the chunks of one piece of state from their connection to the thread that writes them.
 ///
-/// Isolation: the transport's thread adds, another takes.
+/// Isolation: the transport's thread adds chunks, and another thread removes them.
 final class ChunkQueue: Sendable {
     private struct State {
-        /// What has come of a chunk whose last part hasn't.
+        /// The received parts of an incomplete chunk.
         var partial: [UInt8] = []
         var chunks: [(bytes: [UInt8], lastBytes: Int)] = []
         var hasEnded = false
@@ -35,14 +35,16 @@ final class ChunkQueue: Sendable {
     private let state = Mutex(State())
     private let wakeup = Wakeup()
 
-    /// Is told of the bytes of what needn't wait here any more.
+    /// A function that returns flow-control credit for bytes that no longer wait in the queue.
     private let giveBack: @Sendable (Int) -> Void
 
     init(giveBack: @escaping @Sendable (Int) -> Void) {
         self.giveBack = giveBack
     }
 
-    /// Adds a part of a chunk; a chunk is taken as a whole.
+    /// Adds a part of a chunk.
+    ///
+    /// Only complete chunks can be removed.
     func add(_ part: [UInt8], isLast: Bool) {
         let isWaiting = self.state.withLock { state in
             guard !state.isClosed else { return false }
@@ -52,11 +54,13 @@ final class ChunkQueue: Sendable {
             state.partial = []
             return true
         }
-        // The rest of a chunk couldn't come while its beginning held the window.
+        // Return credit for an incomplete chunk immediately, because otherwise its first parts could block the rest.
         if isWaiting { self.wakeup.signal() } else { self.giveBack(part.count) }
     }
 
-    /// Nothing follows; `problem` says why that isn't all.
+    /// Ends the queue.
+    ///
+    /// `problem` is the reason if the state is incomplete.
     func end(problem: String?) {
         self.state.withLock { state in
             guard !state.hasEnded else { return }
@@ -66,7 +70,7 @@ final class ChunkQueue: Sendable {
         self.wakeup.signal()
     }
 
-    /// Waits for the next chunk; nil behind the last.
+    /// Waits for the next chunk, and returns nil after the last one.
     func next() throws(RemoteStateError) -> [UInt8]? {
         while true {
             let (chunk, hasEnded, problem) = self.state.withLock { state in
@@ -82,7 +86,7 @@ final class ChunkQueue: Sendable {
         }
     }
 
-    /// Nobody takes anything any more.
+    /// Discards all queued and future chunks.
     func close() {
         let rest = self.state.withLock { state in
             state.isClosed = true

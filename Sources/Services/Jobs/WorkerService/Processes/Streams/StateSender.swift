@@ -3,36 +3,39 @@ internal import Environment
 internal import Platform
 internal import Synchronization
 
-/// Keeps what subtasks handed over for a checkpoint, and sends it when the manager of their stream asks for it, on a thread of
-/// its own.
+/// A holder for the state that subtasks have frozen for a checkpoint.
 ///
-/// Isolation: any thread; `close` last.
+/// On a dedicated thread, it sends that state when the stream's manager requests it.
+///
+/// Isolation: any thread. Call `close` last.
 final class StateSender: Sendable {
     private struct State {
         var frozen: [Int64: [StreamSubtaskID: StageSnapshot]] = [:]
 
-        /// Nobody wants the state of these any more.
+        /// The checkpoints whose state is no longer needed.
         var settled: Set<Int64> = []
 
-        /// Sent, and not taken.
+        /// The bytes that have been sent but not consumed yet.
         var waitingBytes = 0
         var isClosed = false
     }
 
-    /// An encoding was called off.
+    /// An error that cancels an encoding.
     private struct Unwanted: Error {}
 
     private let send: @Sendable (StreamNews) -> Void
     private let state = Mutex(State())
     private let thread: WorkThread
 
-    /// Signalled when there may be room, or nobody wants what waits for it.
+    /// A signal that the window may have space, or that the pending state is no longer needed.
     private let wakeup = Wakeup()
 
-    /// Bytes that may be on their way to the manager.
+    /// The number of bytes that may be in flight to the manager.
     private static let windowBytes = 8 << 20
 
-    /// A chunk may be as large as what a subtask keeps; it is sent in parts of so many bytes.
+    /// The size of the parts in which a chunk is sent.
+    ///
+    /// A chunk may be as large as a subtask's entire state.
     private static let partBytes = 1 << 20
 
     init(send: @escaping @Sendable (StreamNews) -> Void) throws(EnvironmentError) {
@@ -46,7 +49,9 @@ final class StateSender: Sendable {
 
     func encode(_ request: StateRequest) { self.thread.post { self.perform(request) } }
 
-    /// Nobody wants the state of a checkpoint any more; `end` is called when nothing of it is read.
+    /// Releases the state of a checkpoint.
+    ///
+    /// `end` is called once the state is no longer being read.
     func settle(_ checkpoint: Int64, then end: @escaping @Sendable () -> Void) {
         self.state.withLock { _ = $0.settled.insert(checkpoint) }
         self.wakeup.signal()
@@ -59,7 +64,7 @@ final class StateSender: Sendable {
         }
     }
 
-    /// The manager has taken so much.
+    /// Records that the manager has consumed `byteCount` bytes.
     func take(byteCount: Int) {
         self.state.withLock { $0.waitingBytes -= byteCount }
         self.wakeup.signal()

@@ -6,7 +6,7 @@ internal import Environment
 internal import Storage
 internal import Synchronization
 
-/// What a worker process runs, once it knows its stream.
+/// A compiled stream with the resources that a worker process needs to run it.
 package struct PreparedStream: Sendable {
     package let stream: CompiledStream
     package let sources: StreamSources
@@ -14,7 +14,7 @@ package struct PreparedStream: Sendable {
     package let spill: (any SpillStore)?
     package let cold: (any ColdTier)?
 
-    /// Turns an engine's error into what people read.
+    /// A function that converts an engine error into a human-readable failure.
     package let failure: @Sendable (EngineError) -> JobFailure
 
     package init(
@@ -34,10 +34,11 @@ package struct PreparedStream: Sendable {
     }
 }
 
-/// Runs some subtasks of a stream for its manager, which is in another process and has the state and the sinks.
+/// A worker that runs some subtasks of a stream for its manager, which is in another process and holds the state and
+/// the sinks.
 ///
 /// ## Order of calls
-/// Orders come on the transport's thread; ``finish()`` last, from another.
+/// Commands arrive on the transport's thread. Call ``finish()`` last, from another thread.
 final class StreamMember: Sendable {
     private struct State {
         var worker: StreamWorker?
@@ -56,7 +57,9 @@ final class StreamMember: Sendable {
     private let states: StateSender
     private let state = Mutex(State())
 
-    /// `send` brings news to the manager, in their order.
+    /// Creates a member.
+    ///
+    /// `send` delivers events to the manager in order.
     init(
         _ prepared: PreparedStream,
         token: JobToken,
@@ -74,7 +77,7 @@ final class StreamMember: Sendable {
         self.states = try StateSender(send: send)
     }
 
-    /// The ends here of the stream's channels, for connections that come.
+    /// The local ends of the stream's channels, for incoming connections.
     var exchange: StreamExchange? { self.state.withLock { $0.exchange } }
 
     var batchBytesLimit: Int { self.prepared.stream.batchBytesLimit }
@@ -101,7 +104,9 @@ final class StreamMember: Sendable {
 
     private var worker: StreamWorker? { self.state.withLock { $0.worker } }
 
-    /// Makes this process's subtasks: nothing runs yet, but others may connect.
+    /// Creates this process's subtasks without starting them.
+    ///
+    /// Other processes may connect from then on.
     private func open(_ opening: StreamOpening) throws {
         guard self.worker == nil, opening.share.parallelism == self.prepared.stream.parallelism else {
             throw StreamOrderError.otherStream
@@ -135,7 +140,7 @@ final class StreamMember: Sendable {
         self.send(.opened)
     }
 
-    /// What its subtasks read, and ways to the manager for all that they write.
+    /// Returns the sources of the subtasks, and proxies that send all of their output to the manager.
     private func endpoints(_ sinks: [StreamOpening.Sink]) throws -> StreamEndpoints {
         func find(_ sink: WrittenOutput.Sink) -> (any StreamSink)? {
             sinks.first { $0.sink == sink }.map { RelayedStreamSink($0, self.relay) }
@@ -163,25 +168,25 @@ final class StreamMember: Sendable {
         do {
             try worker?.start(self.prepared.tables)
         } catch {
-            // There is no thread that could say that it was called off.
+            // Report the failure here, because no thread exists that could do so.
             let failure = JobFailure(.permanent, message: "a worker can't begin: \(error)")
             for subtask in self.prepared.stream.subtasks(subtasks) { self.send(.failed(subtask, failure)) }
         }
     }
 
-    /// Tells the manager what was done, where that has changed.
+    /// Sends the metrics to the manager if they have changed.
     func sendFigures() {
         self.state.withLock { state in
             guard let worker = state.worker else { return }
             let report = self.counters.report(of: state.subtasks, leastTimes: worker.sourceAlignment?.all ?? [])
             guard report != state.reported else { return }
             state.reported = report
-            // Under the lock, so that no older figures come behind newer ones.
+            // Send under the lock, so that older metrics never follow newer ones.
             self.send(.figures(report))
         }
     }
 
-    /// Gives everything up that still runs.
+    /// Aborts everything that is still running.
     func finish() {
         let (worker, exchange) = self.state.withLock { state in
             defer { (state.worker, state.exchange) = (nil, nil) }
@@ -202,7 +207,7 @@ extension StreamMember: StreamReport {
     }
 
     func finished(_ subtask: StreamSubtaskID, _ remainder: SubtaskRemainder) {
-        // Before a subtask is over all of its figures are known.
+        // The manager must have a subtask's final metrics before it learns that the subtask has finished.
         self.sendFigures()
         self.send(.finished(subtask, SentRemainder(remainder)))
     }
@@ -214,7 +219,8 @@ extension StreamMember: StreamReport {
     func cancelled(_ subtask: StreamSubtaskID) { self.send(.cancelled(subtask)) }
 }
 
-/// Orders that a worker can't carry out: those of another stream, or of another weir.
+/// An error for a command that a worker cannot execute because it is meant for another stream or another version of
+/// Weir.
 enum StreamOrderError: Error, CustomStringConvertible {
     case otherStream
     case unknownSubtask

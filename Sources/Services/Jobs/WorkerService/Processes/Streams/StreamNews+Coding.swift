@@ -72,7 +72,7 @@ extension StreamNews {
 }
 
 extension StreamSubtaskID {
-    /// Stages of any stream.
+    /// The maximum number of stages in a stream.
     private static let stageLimit = 65_536
 
     func write(to writer: inout MessageWriter) {
@@ -203,7 +203,7 @@ extension StreamQuestion {
         case read, makeWriter, write, flush, endEpoch, close
     }
 
-    /// Bytes that are read at a time.
+    /// The maximum number of bytes in one read request.
     static let readLimit = 1 << 20
 
     fileprivate func write(to writer: inout MessageWriter) {

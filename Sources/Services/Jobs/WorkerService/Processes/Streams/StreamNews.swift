@@ -3,25 +3,29 @@ package import JobsCore
 package import CoreTypes
 package import Engine
 
-/// What a worker that runs some subtasks of a stream tells its manager.
+/// An event that a worker running some subtasks of a stream reports to its manager.
 package enum StreamNews: Hashable, Sendable {
-    /// The subtasks are made, and others may connect.
+    /// The subtasks have been created, and other processes may connect.
     case opened
     case snapshot(SentSnapshot)
     case finished(StreamSubtaskID, SentRemainder)
     case failed(StreamSubtaskID, JobFailure)
     case cancelled(StreamSubtaskID)
     case figures(CounterReport)
-    /// A part of the state that was asked for by this number, and whether a chunk ends with it.
+    /// A part of the state that was requested under this number.
+    ///
+    /// `isLast` marks the end of a chunk.
     case state(UInt64, [UInt8], isLast: Bool)
-    /// That was all of it; or it can't be read, for this reason.
+    /// The requested state is complete, or `problem` states why it cannot be read.
     case stateEnd(UInt64, problem: String?)
     case ask(UInt64, StreamQuestion)
-    /// The connection to another worker broke: the stream can't go on.
+    /// The connection to another worker was lost, so the stream cannot continue.
     case lost(String)
 }
 
-/// A ``SubtaskSnapshot`` as it is sent: its state is asked for when it is wanted.
+/// The wire form of a ``SubtaskSnapshot``.
+///
+/// Its state is requested separately when it is needed.
 package struct SentSnapshot: Hashable, Sendable {
     package struct Piece: Hashable, Sendable {
         package var name: String
@@ -38,7 +42,7 @@ package struct SentSnapshot: Hashable, Sendable {
     package var subtask: StreamSubtaskID
     package var checkpoint: Int64
 
-    /// Of a subtask that reads.
+    /// The split positions of a source subtask.
     package var splits: [SplitProgress] = []
     package var pieces: [Piece] = []
     package var keyCount = 0
@@ -66,7 +70,9 @@ package struct SentSnapshot: Hashable, Sendable {
         }
     }
 
-    /// The same with state that `content` gets by its place among the pieces.
+    /// Converts this to a snapshot.
+    ///
+    /// `content` returns the state of the piece with the given index.
     package func snapshot(_ content: (_ piece: Int) -> any FrozenState) -> SubtaskSnapshot {
         let state = StageSnapshot(
             pieces: self.pieces.enumerated().map { index, piece in
@@ -88,7 +94,9 @@ package struct SentSnapshot: Hashable, Sendable {
     }
 }
 
-/// A ``SubtaskRemainder`` as it is sent: records that were left out by place and reason, without their bytes.
+/// The wire form of a ``SubtaskRemainder``.
+///
+/// Rejected records are sent with their location and reason, but without their bytes.
 package struct SentRemainder: Hashable, Sendable {
     var outputs: [WrittenOutput]
     var rejections: [SubtaskResult.Rejection]

@@ -81,7 +81,7 @@ extension StreamOrder {
 }
 
 extension StreamOpening {
-    /// More processes than any stream has use for.
+    /// The upper limit for process counts, which is more than any stream can use.
     private static let processLimit = 65_536
 
     fileprivate func write(to writer: inout MessageWriter) {

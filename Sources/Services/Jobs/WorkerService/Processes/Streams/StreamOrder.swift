@@ -3,35 +3,35 @@ internal import CoreTypes
 internal import Engine
 package import Storage
 
-/// What the manager of a stream tells a worker that runs some of its subtasks.
+/// A command from the manager of a stream to a worker that runs some of its subtasks.
 package enum StreamOrder: Hashable, Sendable {
-    /// Make your subtasks; answered by `opened`.
+    /// Create the subtasks, then reply with `opened`.
     case open(StreamOpening)
-    /// All others are ready: connect to them, and begin.
+    /// Connect to the other workers, which are all ready, and start.
     case begin([WorkerAddress])
     case post(StreamMessageToSource, to: Int)
     case settle(Int64, isStored: Bool)
     case unalign(Int64)
-    /// How far behind every reading subtask is.
+    /// The lowest event time of every reading subtask.
     case alignSources([Int64])
-    /// Send a piece of state that was handed over.
+    /// Send a piece of frozen state.
     case encode(StateRequest)
-    /// So many bytes of state were taken.
+    /// The manager has consumed this many bytes of state.
     case stateTaken(Int)
     case answer(UInt64, StreamAnswer)
-    /// A writer may have room again, or a flush may have come to its end.
+    /// A writer may have space again, or a flush may have finished.
     case wake(writer: Int)
     case cancel
 }
 
-/// What a worker makes its subtasks of a stream with.
+/// The information from which a worker creates its subtasks of a stream.
 package struct StreamOpening: Hashable, Sendable {
     /// The checkpoint that is restored.
     package struct State: Hashable, Sendable {
-        /// Its manifest.
+        /// The manifest of the checkpoint.
         package var manifest: [UInt8]
 
-        /// Where it lies on the manager's disk.
+        /// The directory of the checkpoint on the manager's disk.
         package var directory: String
         package var lost: [String]
         package var isContinued: Bool
@@ -60,7 +60,7 @@ package struct StreamOpening: Hashable, Sendable {
     package var stageWatermarks: [String: Int64] = [:]
     package var lastNumber: Int64 = 0
 
-    /// All that the subtasks write to.
+    /// All sinks that the subtasks write to.
     package var sinks: [Sink] = []
 
     package init(share: StreamShare) {
@@ -68,13 +68,13 @@ package struct StreamOpening: Hashable, Sendable {
     }
 }
 
-/// Which state is meant.
+/// A request for one piece of a subtask's frozen state.
 package struct StateRequest: Hashable, Sendable {
     package var number: UInt64
     package var checkpoint: Int64
     package var subtask: StreamSubtaskID
 
-    /// Its place among those that the subtask handed over then.
+    /// The index of the piece in the subtask's snapshot for that checkpoint.
     package var piece: Int
 
     package init(number: UInt64, checkpoint: Int64, subtask: StreamSubtaskID, piece: Int) {
@@ -85,7 +85,7 @@ package struct StateRequest: Hashable, Sendable {
     }
 }
 
-/// What a worker asks the manager of its stream, which has the disk with the state and the sinks.
+/// A request from a worker to the manager of its stream, which has the state on its disk and owns the sinks.
 package enum StreamQuestion: Hashable, Sendable {
     case fileSize(String)
     case read(String, offset: Int64, count: Int)
@@ -103,7 +103,7 @@ package enum StreamAnswer: Hashable, Sendable {
     case failure(SentFailure)
 }
 
-/// A ``ConnectorError`` as it is sent: its domain and message.
+/// The wire form of a ``ConnectorError``: its domain and message.
 package struct SentFailure: Error, Hashable, Sendable {
     package var domain: ConnectorError.Domain
     package var message: String
@@ -121,12 +121,12 @@ package struct SentFailure: Error, Hashable, Sendable {
     var error: ConnectorError { ConnectorError(self.domain, retry: .never, self.message) }
 }
 
-/// Some records of an ``OutputBlock`` as they are sent: ``RecordEntries``.
+/// The wire form of some records of an ``OutputBlock``, encoded as ``RecordEntries``.
 package struct SentRecords: Hashable, Sendable {
     let count: Int
     let bytes: [UInt8]
 
-    /// Those from the one numbered `first` on, up to about so many bytes.
+    /// Encodes the records starting at index `first`, up to about `bytesLimit` bytes.
     init(_ block: OutputBlock, from first: Int, bytesLimit: Int) {
         var bytes: [UInt8] = []
         var index = first
@@ -142,9 +142,7 @@ package struct SentRecords: Hashable, Sendable {
         self.bytes = bytes
     }
 
-    /// Puts them into an empty block.
-    ///
-    /// - Throws: They aren't as many whole records.
+    /// Decodes the records into an empty block, and throws unless there are exactly `count` complete records.
     package func fill(_ block: OutputBlock) throws(RecordEntries.Truncated) {
         var entries = RecordEntries.Reader(self.bytes)
         while try entries.next(into: block) {}
@@ -153,7 +151,7 @@ package struct SentRecords: Hashable, Sendable {
 }
 
 extension RestoredState {
-    /// What another process needs to read it.
+    /// The information that another process needs to read this state.
     var sent: StreamOpening.State {
         StreamOpening.State(
             manifest: Array(self.manifest.text.utf8),

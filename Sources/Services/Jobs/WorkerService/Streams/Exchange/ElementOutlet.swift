@@ -3,24 +3,25 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// The way to a subtask of a stream in another process, for one of those that send to it: a channel of a ``StreamInbox`` as
-/// far as its producer can tell.
+/// The route from one producer to a stream subtask in another process.
 ///
-/// What is on its way is at most the window that the other side has promised; a larger element goes alone, and what a checkpoint
-/// overtakes goes without asking.
+/// To its producer, it behaves like a channel of a ``StreamInbox``.
 ///
-/// Isolation: one producer; the exchange's thread answers for the other side.
+/// The data in flight is limited to the window that the receiver has granted. A larger element is sent alone, and
+/// elements that a checkpoint overtakes bypass the window.
+///
+/// Isolation: one producer. The exchange's thread acts for the receiver.
 final class ElementOutlet: ElementTarget, ExchangeWay {
     private struct State {
         var way = WindowedChannel()
 
-        /// What was pushed before the connection was there.
+        /// The elements that were pushed before the connection was open.
         var early: [StreamElement] = []
     }
 
     let channel: Int
 
-    /// Of the process that it leads to.
+    /// The index of the receiving process.
     let place: Int
     private let producer: Wakeup
     private let state = Mutex(State())
@@ -69,7 +70,9 @@ final class ElementOutlet: ElementTarget, ExchangeWay {
 
     func take(byteCount: Int) -> Bool { self.wake { $0.way.take(byteCount: byteCount) } }
 
-    /// The producer goes on waiting: the stream's manager ends the run.
+    /// Does nothing.
+    ///
+    /// The producer keeps waiting until the stream's manager ends the run.
     func fail(_ failure: JobFailure) {}
 
     private func wake<Result>(after change: (inout State) -> Result) -> Result {
@@ -80,6 +83,8 @@ final class ElementOutlet: ElementTarget, ExchangeWay {
 }
 
 extension StreamElement {
-    /// What it takes of a window: those without rows aren't for nothing.
+    /// The number of bytes that the element takes from a window.
+    ///
+    /// Elements without rows are charged for their header.
     var exchangedByteCount: Int { ExchangeFrame.byteCount + self.byteCount }
 }

@@ -1,14 +1,14 @@
 internal import Engine
 internal import WireFormat
 
-/// What the subtasks of a stream here get from those of one other process.
+/// A receiver that passes the elements from one other process to the local subtasks of a stream.
 ///
-/// Isolation: the thread that reads from the connection; subtasks say what they took from theirs.
+/// Isolation: the thread that reads the connection. Subtasks report consumed elements from their own threads.
 final class ElementReceiver: FrameReceiver {
     private let inputs: [Int: (inbox: StreamInbox, number: Int)]
     private let onLoss: @Sendable (String) -> Void
 
-    /// Promises a window for each channel.
+    /// Grants a flow-control window for each channel.
     init(
         _ inputs: [Int: (inbox: StreamInbox, number: Int)],
         _ window: ExchangeWindow,
@@ -24,7 +24,7 @@ final class ElementReceiver: FrameReceiver {
         }
     }
 
-    /// Checks what can be known before the rows are there.
+    /// Validates a frame's header before its rows are read.
     func check(_ frame: ExchangeFrame) throws(ExchangeError) {
         guard frame.region == StreamExchange.region else { throw .unknownRegion(frame.region) }
         guard self.inputs[frame.channel] != nil else { throw .unknownChannel(frame.channel) }
@@ -46,6 +46,6 @@ final class ElementReceiver: FrameReceiver {
         input.inbox.push([element], channel: input.number)
     }
 
-    /// The connection has ended.
+    /// Reports that the connection has ended.
     func lose(_ reason: String) { self.onLoss(reason) }
 }

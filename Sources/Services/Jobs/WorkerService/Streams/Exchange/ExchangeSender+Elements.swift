@@ -2,7 +2,7 @@ internal import Engine
 internal import WireFormat
 
 extension ExchangeSender {
-    /// Sends an element of a stream, which is the sender's from now on.
+    /// Sends an element of a stream and takes ownership of it.
     func send(_ element: StreamElement, on channel: Int) {
         var frame = self.frame(element.frameKind, channel: channel, payloadBytes: element.byteCount)
         var rows: SentRows?

@@ -1,14 +1,18 @@
 internal import Engine
 internal import Platform
 
-/// Where a subtask sends what is for one subtask of the next stage, whatever process that is in.
+/// The destination of a subtask's elements for one subtask of the next stage, which may be in any process.
 ///
 /// Isolation: the producer's thread.
 protocol ElementTarget: Sendable {
-    /// - Returns: False when the channel is full; its producer is rung when that changes.
+    /// Offers an element, and returns false if the channel is full.
+    ///
+    /// The producer is signalled when there is space again.
     func offer(_ element: StreamElement) -> Bool
 
-    /// Adds elements however full the channel is: those that a barrier would have to wait for, and the barrier.
+    /// Adds elements even if the channel is full.
+    ///
+    /// This is used for a barrier and the elements that would delay it.
     func push(_ elements: [StreamElement])
 }
 
@@ -22,21 +26,23 @@ struct InboxChannel: ElementTarget {
     func push(_ elements: [StreamElement]) { self.inbox.push(elements, channel: self.number) }
 }
 
-/// The channels between the subtasks of a stream, as far as one of its processes has an end of them.
+/// The channels between the subtasks of a stream that have an end in this process.
 struct StreamChannels: Sendable {
     let share: StreamShare
 
-    /// By stage behind the one that reads, then by subtask of this process.
+    /// The inboxes, indexed by downstream stage and then by local subtask.
     private let inboxes: [[StreamInbox]]
 
-    /// To subtasks elsewhere: by ``StreamShare/channel(_:to:from:)``.
+    /// The outlets to subtasks in other processes, keyed by ``StreamShare/channel(_:to:from:)``.
     let outlets: [Int: ElementOutlet]
 
-    /// Elements and bytes that wait in each channel.
+    /// The maximum numbers of elements and bytes that are queued in each channel.
     private static let countLimit = 16
     static let bytesLimit = 1 << 20
 
-    /// `wakeups`: Of the threads of this process, one for each of its subtasks of a stage.
+    /// Creates the channels.
+    ///
+    /// `wakeups` belong to this process's threads, one for each local subtask of a stage.
     init(stageCount: Int, share: StreamShare, wakeups: [Wakeup]) {
         let own = share.subtasks
         let producers = (0..<share.parallelism).map { own.contains($0) ? wakeups[$0 - own.lowerBound] : nil }
@@ -68,15 +74,15 @@ struct StreamChannels: Sendable {
         self.outlets = outlets
     }
 
-    /// Whether no subtask of the stream is in another process.
+    /// Whether all subtasks of the stream are in this process.
     var areAllHere: Bool { self.outlets.isEmpty }
 
-    /// What comes to a subtask of this process.
+    /// Returns the inbox of a local subtask.
     func inbox(_ stage: Int, _ subtask: Int) -> StreamInbox {
         self.inboxes[stage][subtask - self.share.subtasks.lowerBound]
     }
 
-    /// The ways from a subtask of this process to those of the next stage.
+    /// Returns the routes from a local subtask to the subtasks of the next stage.
     func targets(_ stage: Int, from producer: Int) -> [any ElementTarget] {
         (0..<self.share.parallelism).map { consumer in
             if let outlet = self.outlets[self.share.channel(stage, to: consumer, from: producer)] { return outlet }
@@ -84,7 +90,7 @@ struct StreamChannels: Sendable {
         }
     }
 
-    /// What comes from the subtasks at another place: the inboxes, and which of their channels it is.
+    /// Returns the inbox and its channel number for each channel from the subtasks of another process.
     func inputs(from place: Int) -> [Int: (inbox: StreamInbox, number: Int)] {
         var inputs: [Int: (inbox: StreamInbox, number: Int)] = [:]
         for stage in self.inboxes.indices {

@@ -2,11 +2,13 @@ internal import JobsCore
 internal import CoreTypes
 internal import Synchronization
 
-/// One process's end of the connections between those that run a stream: one for each pair and direction.
+/// One process's end of the connections between the processes of a stream, with one connection per pair and direction.
 ///
-/// Isolation: any thread; connections report on their own.
+/// Isolation: any thread. Connections report on their own threads.
 final class StreamExchange: ExchangeEnd {
-    /// Who runs a stream anew has another token.
+    /// The region number of all streams.
+    ///
+    /// It can be constant because a restarted stream has a new token.
     static let region = RegionNumber(rawValue: 1)
 
     private let channels: StreamChannels
@@ -15,7 +17,9 @@ final class StreamExchange: ExchangeEnd {
     private let joined = Mutex<Set<Int>>([])
     private let connections = ExchangeConnections()
 
-    /// `onLoss` gets what people read when a connection has ended, and may be called again.
+    /// Creates an exchange.
+    ///
+    /// `onLoss` is called with a human-readable reason when a connection has ended, possibly more than once.
     init(_ channels: StreamChannels, token: JobToken, onLoss: @escaping @Sendable (String) -> Void) {
         self.channels = channels
         self.token = token
@@ -28,9 +32,7 @@ final class StreamExchange: ExchangeEnd {
 
     func add(_ connection: any ExchangeConnection) { self.connections.add(connection) }
 
-    /// Connects to the other processes, each of which must be ready for it.
-    ///
-    /// Returns at once.
+    /// Connects asynchronously to the other processes, each of which must be ready to accept the connection.
     func connect(_ transport: Transport, to addresses: [WorkerAddress]) {
         let ways = Dictionary(grouping: self.channels.outlets.values) { $0.place }
         for address in addresses where address.place != self.place {
@@ -45,7 +47,7 @@ final class StreamExchange: ExchangeEnd {
         }
     }
 
-    /// Another process's connection has come.
+    /// Accepts a connection from another process.
     func join(_ frame: ExchangeFrame, _ connection: any ExchangeConnection) throws(ExchangeError) -> ElementReceiver {
         let peer = frame.sender
         guard frame.region == Self.region else { throw .unknownRegion(frame.region) }

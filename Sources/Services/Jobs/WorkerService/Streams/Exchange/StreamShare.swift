@@ -1,9 +1,11 @@
-/// Which subtasks of a stream run in which process: each has a run of numbers, of every stage.
+/// The assignment of a stream's subtasks to processes.
+///
+/// Each process has the same contiguous range of subtask numbers in every stage.
 package struct StreamShare: Hashable, Sendable {
-    /// Subtasks of each stage in the process at each place.
+    /// The number of subtasks per stage in each process, by process index.
     package let counts: [Int]
 
-    /// The place of this process.
+    /// The index of this process.
     package let place: Int
 
     package init(counts: [Int], place: Int) {
@@ -12,7 +14,9 @@ package struct StreamShare: Hashable, Sendable {
         self.place = place
     }
 
-    /// Divides subtasks among so many processes as evenly as that can be; the first have one more.
+    /// Divides the subtasks as evenly as possible among `processCount` processes.
+    ///
+    /// The first processes get the remainder.
     package init(parallelism: Int, processCount: Int, place: Int) {
         precondition(processCount <= parallelism, "every process has a subtask")
         let (least, surplus) = parallelism.quotientAndRemainder(dividingBy: processCount)
@@ -21,21 +25,21 @@ package struct StreamShare: Hashable, Sendable {
 
     package var parallelism: Int { self.counts.reduce(0, +) }
 
-    /// The numbers of the subtasks at a place.
+    /// Returns the numbers of the subtasks in the process with the given index.
     package func subtasks(at place: Int) -> Range<Int> {
         let first = self.counts[..<place].reduce(0, +)
         return first..<first + self.counts[place]
     }
 
-    /// Those of this process.
+    /// The numbers of the subtasks in this process.
     package var subtasks: Range<Int> { self.subtasks(at: self.place) }
 
-    /// The place of a subtask.
+    /// Returns the index of the process that runs a subtask.
     package func place(of subtask: Int) -> Int {
         self.counts.indices.first { self.subtasks(at: $0).contains(subtask) } ?? self.place
     }
 
-    /// What frames are marked with that go to a subtask of a stage from one of the stage before.
+    /// Returns the channel number of the frames from a producer in the previous stage to a consumer in `stage`.
     func channel(_ stage: Int, to consumer: Int, from producer: Int) -> Int {
         (stage * self.parallelism + consumer) * self.parallelism + producer
     }
