@@ -6,7 +6,7 @@ extension BatchCoordinator {
         let places = Set(self.readers.map { self.placement.place(of: self.subtasks[$0].current) })
         guard splits.allSatisfy({ $0.places?.isDisjoint(with: places) != true }) else {
             return self.failPreparation(
-                JobFailure(.permanent, message: "some of the input is where nobody reads"),
+                JobFailure(.permanent, message: "part of the input is on nodes where the job has no reader"),
                 &effects
             )
         }
@@ -87,7 +87,7 @@ extension BatchCoordinator {
     }
 
     mutating func endCommit(_ failure: JobFailure?, _ effects: inout [Effect]) {
-        precondition(self.state == .finishing, "a commit ends when one was asked for")
+        precondition(self.state == .finishing, "a commit completes only after it was requested")
         guard let failure else { return self.change(to: .finished, &effects) }
         self.failure = failure
         effects.append(.failed(failure))
@@ -106,12 +106,12 @@ extension BatchCoordinator {
         case .failing: self.change(to: .failed, &effects)
         case .cancelling: self.change(to: .cancelled, &effects)
         case .created, .planned, .running, .restarting, .finishing, .finished, .failed, .cancelled:
-            preconditionFailure("an abort ends when one was asked for")
+            preconditionFailure("an abort completes only after it was requested")
         }
     }
 
     mutating func change(to state: JobState, _ effects: inout [Effect]) {
-        precondition(!self.state.isTerminal, "nothing follows \(self.state)")
+        precondition(!self.state.isTerminal, "the state \(self.state) is final")
         self.state = state
         effects.append(.stateChanged(state))
     }

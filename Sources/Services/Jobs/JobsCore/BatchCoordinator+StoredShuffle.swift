@@ -69,7 +69,10 @@ extension BatchCoordinator {
     ) {
         guard let position = self.position(of: attempt), self.subtasks[position].state != .cancelling else { return }
         let life = self.subtasks[position]
-        precondition(Set(life.readSplits) == Set(output.splits), "an output holds what was read since the last one")
+        precondition(
+            Set(life.readSplits) == Set(output.splits),
+            "an output holds the splits that were read since the previous output"
+        )
         self.splits.store(output.splits)
         self.outputs.add(output, on: worker)
         self.stored.weightBytes += output.splits.reduce(0) { $0 + self.splits.weight(of: $1) }

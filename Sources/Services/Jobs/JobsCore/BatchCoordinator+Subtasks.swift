@@ -116,7 +116,7 @@ extension BatchCoordinator {
         guard let position = self.position(of: attempt) else { return }
         precondition(
             state != .cancelled || self.subtasks[position].state == .cancelling,
-            "only who was told to stop stops"
+            "only an attempt that is being cancelled ends as cancelled"
         )
         self.subtasks[position].state = state
         self.releaseSplits(of: position)

@@ -62,10 +62,13 @@ package struct BatchCoordinator: Sendable {
         stages: [StageShape],
         configuration: CoordinationConfiguration = CoordinationConfiguration()
     ) {
-        precondition(!stages.isEmpty, "a job has a stage")
-        precondition(configuration.restartLimit >= 0, "a limit isn't negative")
-        precondition(configuration.lossLimit >= 1, "a job is given up at a loss")
-        precondition(configuration.groupWeightBytes > 0 && configuration.groupCountLimit > 0, "groups hold splits")
+        precondition(!stages.isEmpty, "a job has at least one stage")
+        precondition(configuration.restartLimit >= 0, "the restart limit must not be negative")
+        precondition(configuration.lossLimit >= 1, "the loss limit must be positive")
+        precondition(
+            configuration.groupWeightBytes > 0 && configuration.groupCountLimit > 0,
+            "the group limits must be positive"
+        )
         self.job = job
         self.stages = stages
         self.placement = WorkerPlacement(stages: stages, workerCount: max(1, configuration.workerCount))

@@ -62,15 +62,15 @@ extension BatchDiagnosis.Verdict: CustomStringConvertible {
     /// The finding, its consequence and a possible remedy.
     package var description: String {
         switch self {
-        case .starting: "it has read nothing yet: its workers are being started, or its input is being listed"
+        case .starting: "the job has not read anything yet: its workers are starting, or its input is being listed"
         case .uneven(let name, let subtask, let count, let percent):
-            "subtask \(subtask) of \(name) got \(percent) % of what came to all \(count): few keys have most of the records; a "
-                + ":combiner makes them fewer before"
+            "subtask \(subtask) of \(name) received \(percent) % of the records of all \(count) subtasks: a few keys "
+                + "have most of the records; add a :combiner to reduce them before the shuffle"
         case .slowInput(let percent):
-            "the input comes slowly: the map was at work \(percent) % of the time"
+            "the input is slow: the map was busy \(percent) % of the time"
         case .spilling(let bytes):
-            "\(Quantity.bytes(bytes)) didn't fit in memory and went to disk; more :memory makes it faster"
-        case .nothingAmiss: "nothing is amiss"
+            "\(Quantity.bytes(bytes)) did not fit in memory and spilled to disk; increase :memory to speed the job up"
+        case .nothingAmiss: "no problems found"
         }
     }
 }

@@ -120,7 +120,10 @@ package struct CheckpointCoordinator: Sendable {
     /// `retained` lists the existing complete checkpoints, oldest first. `lastNumber` is the highest number ever used,
     /// including by abandoned checkpoints.
     package init(configuration: Configuration, subtaskCount: Int, retained: [Int64] = [], lastNumber: Int64 = 0) {
-        precondition(subtaskCount >= 1 && configuration.retainedCount >= 1, "a checkpoint has parts, and one is kept")
+        precondition(
+            subtaskCount >= 1 && configuration.retainedCount >= 1,
+            "the subtask count and the retained count must be positive"
+        )
         self.configuration = configuration
         self.subtaskCount = subtaskCount
         self.retained = retained

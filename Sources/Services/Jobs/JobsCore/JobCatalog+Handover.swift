@@ -38,7 +38,7 @@ extension JobCatalog {
         for job in self.jobs {
             guard let phase = job.handover else { continue }
             if phase == .stopping {
-                held[job.id] = "waits for the last checkpoint of \(JobName.text(of: job.program.predecessor))"
+                held[job.id] = "is waiting for the final checkpoint of \(JobName.text(of: job.program.predecessor))"
             } else if self[job.program.predecessor]?.state.isTerminal == false {
                 held[job.program.predecessor] = "is suspended while \(JobName.text(of: job.id)) starts"
             }

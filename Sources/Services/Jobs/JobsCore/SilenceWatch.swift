@@ -22,7 +22,7 @@ package struct SilenceWatch: Sendable {
 
     /// Creates a detector that reports silence after `limit` milliseconds, which must be positive.
     package init(limit: Int64) {
-        precondition(limit > 0, "silence takes time")
+        precondition(limit > 0, "the silence limit must be positive")
         self.limit = limit
     }
 

@@ -77,7 +77,7 @@ extension SlotQueue {
         guard labels.isEmpty || !nodes.isEmpty else {
             // A job that is being cancelled needs no node, since it only has to be ended.
             let stranded = jobs.filter { !$0.isCancelRequested }
-            return Dictionary(uniqueKeysWithValues: stranded.map { ($0.id, "waits for a node with \(labels)") })
+            return Dictionary(uniqueKeysWithValues: stranded.map { ($0.id, "is waiting for a node with \(labels)") })
         }
         let total = nodes.compactMap(\.slots).reduce(0, +)
         let places = Self.admitted(demands, running: running, total: total)
@@ -87,7 +87,8 @@ extension SlotQueue {
         for place in jobs.indices where !places.contains(place) {
             let wanted = demands[place].slots
             refused[jobs[place].id] =
-                "waits for others to end: it wants \(wanted) slot\(wanted == 1 ? "" : "s"), and \(taken) of \(owner) are taken"
+                "is waiting for other jobs to end: it needs \(wanted) slot\(wanted == 1 ? "" : "s"), and \(taken) of "
+                + "\(owner) are in use"
         }
         return refused
     }

@@ -9,7 +9,7 @@ package struct StageShape: Hashable, Sendable {
     package let readsSplits: Bool
 
     package init(parallelism: Int, readsSplits: Bool) {
-        precondition(parallelism >= 1, "a stage has a subtask")
+        precondition(parallelism >= 1, "a stage has at least one subtask")
         self.parallelism = parallelism
         self.readsSplits = readsSplits
     }

@@ -37,47 +37,50 @@ extension StreamDiagnosis.Verdict: CustomStringConvertible {
     package var description: String {
         switch self {
         case .notRunning(let age):
-            "not running, or it hangs: it last said something \(Self.span(age)) ago; weir run --resume goes on from its newest "
-                + "checkpoint"
-        case .ended(let state): "it has ended: \(state)"
-        case .starting(let reason): "it hasn't begun to read yet" + (reason.map { ": \($0)" } ?? "")
+            "the stream is not running or is hung: its last report was \(Self.span(age)) ago; use weir run --resume to "
+                + "resume from its newest checkpoint"
+        case .ended(let state): "the stream has ended: \(state)"
+        case .starting(let reason): "the stream has not started reading yet" + (reason.map { ": \($0)" } ?? "")
         case .windowsOpen(let keys, let time, let silentCount, let milliseconds):
-            "\(Quantity.exact(keys)) key\(keys == 1 ? " waits" : "s wait") in windows, the first of which closes when a record of "
-                + "\(Timestamp.text(time)) or later comes"
+            "\(Quantity.exact(keys)) key\(keys == 1 ? " is" : "s are") waiting in open windows; the first window "
+                + "closes when a record with an event time of \(Timestamp.text(time)) or later arrives"
                 + Self.text(ofSilent: silentCount, milliseconds)
-        case .stopping: "it is stopping: a last checkpoint is being taken, or its windows are being fired"
-        case .brokerAway(let reason): "the source can't be read at present: \(reason); it is tried again by itself"
+        case .stopping: "the stream is stopping: it is taking a final checkpoint or firing its windows"
+        case .brokerAway(let reason): "the source cannot be read at present: \(reason); it is retried automatically"
         case .checkpointsFailing(let reason):
-            "checkpoints fail: \(reason); the stream goes on, and the next one is tried"
+            "checkpoints are failing: \(reason); the stream keeps running and will attempt the next checkpoint"
         case .checkpointOverdue(let age):
-            age.map { "the newest checkpoint is \(Self.span($0)) old: barriers wait, or parts are missing" }
-                ?? "no checkpoint is complete yet: barriers wait behind records, or parts are missing"
+            age.map { "the newest checkpoint is \(Self.span($0)) old: barriers are delayed, or parts are missing" }
+                ?? "no checkpoint has completed yet: barriers are queued behind records, or parts are missing"
         case .slowSink(let percent):
-            "the sink is slow: windows waited for it \(percent) % of the time; what takes their output holds everything back"
+            "the sink is slow: windows waited for it \(percent) % of the time; the system that receives their output "
+                + "is the bottleneck"
         case .slowDelivery(let milliseconds):
-            "the output of a checkpoint has been under way to its sink for \(Self.span(milliseconds)): no checkpoint begins "
-                + "meanwhile"
+            "delivering the output of a checkpoint to its sink has taken \(Self.span(milliseconds)) so far; no new "
+                + "checkpoint starts until it finishes"
         case .slowWindows(let percent):
-            "windows are slow: reading waited for them \(percent) % of the time; more --parallelism may help"
+            "windows are slow: the source waited for them \(percent) % of the time; a higher --parallelism may help"
         case .slowSubtask(let name, let subtask, let count, let percent):
-            "few keys have most of the records: subtask \(subtask) of \(name) gets \(percent) % of what comes to all \(count), and "
-                + "reading waits for it; more --parallelism doesn't help"
+            "a few keys have most of the records: subtask \(subtask) of \(name) receives \(percent) % of the records "
+                + "of all \(count) subtasks, and the source waits for it; a higher --parallelism will not help"
         case .driftLimit(let held, let split):
-            "\(held) split\(held == 1 ? " waits" : "s wait") for \(split.map { "'\($0)'" } ?? "the one that is last"), as "
-                + ":drift-limit says"
+            "\(held) split\(held == 1 ? " is" : "s are") waiting for \(split.map { "'\($0)'" } ?? "the slowest split") "
+                + "because of :drift-limit"
         case .splitHoldsTime(let split, let milliseconds):
-            "records come, and event time hasn't moved for \(Self.span(milliseconds)): '\(split)' holds it back; it has nothing "
-                + "newer, or isn't silent for long enough to count as idle (:idle-after)"
+            "records are arriving, but event time has not advanced for \(Self.span(milliseconds)): '\(split)' is "
+                + "holding it back; that split has no newer records, or has not been silent long enough to be "
+                + "considered idle (:idle-after)"
         case .idleSplits(let idle, let count):
-            "\(idle) of \(count) splits are idle: they have nothing new, and don't hold event time back"
-        case .noData(let milliseconds): "nothing has come for \(Self.span(milliseconds)): the source has nothing new"
+            "\(idle) of \(count) splits are idle: they have no new records, and do not hold event time back"
+        case .noData(let milliseconds):
+            "no records have arrived for \(Self.span(milliseconds)): the source has no new data"
         case .readingStands(let milliseconds, let lag):
-            "\(Quantity.exact(lag)) records are there, and none was read for \(Self.span(milliseconds))"
+            "\(Quantity.exact(lag)) records are available, but none has been read for \(Self.span(milliseconds))"
         case .lag(let records, let seconds):
-            "\(Quantity.exact(records)) records wait to be read"
-                + (seconds.map { ", about \(Self.span($0 * 1_000)) at the present rate" } ?? "")
+            "\(Quantity.exact(records)) records are waiting to be read"
+                + (seconds.map { ", about \(Self.span($0 * 1_000)) at the current rate" } ?? "")
         case .dropsEverything(let text), .finding(let text): text
-        case .nothingAmiss: "nothing is amiss"
+        case .nothingAmiss: "no problems found"
         }
     }
 

@@ -196,10 +196,10 @@ package struct StreamSupervisor: Sendable {
     package var situation: String {
         switch self.phase {
         case .running(let node): "runs on node \(node)"
-        case .preparing(let node, _): "starts on node \(node)"
+        case .preparing(let node, _): "is starting on node \(node)"
         case .pausing where self.places.isEmpty:
-            self.lacking.isEmpty ? "waits for a node" : "waits for a node with its labels"
-        case .pausing: self.missing.map { Self.text(ofMissing: $0) } ?? "starts again soon"
+            self.lacking.isEmpty ? "is waiting for a node" : "is waiting for a node with its labels"
+        case .pausing: self.missing.map { Self.text(ofMissing: $0) } ?? "is restarting"
         case .ended: "has ended"
         }
     }
@@ -213,7 +213,7 @@ package struct StreamSupervisor: Sendable {
         case .present(let nodes, let lacking):
             self.nodes = nodes
             self.lacking = lacking
-            return self.dropCopies(where: { !nodes.contains($0) }, "is gone") + self.leaveLackingPlace()
+            return self.dropCopies(where: { !nodes.contains($0) }, "the node is down") + self.leaveLackingPlace()
                 + self.placeIfDue()
         case .heard(let life):
             guard life == self.life else { return [] }
@@ -269,9 +269,10 @@ package struct StreamSupervisor: Sendable {
     private mutating func leaveLackingPlace() -> [Effect] {
         switch self.phase {
         case .running(let node) where self.lacking.contains(node):
-            [.endWorker(life: self.life)] + self.lose("node \(node) lacks its labels or input now", isNodeLost: true)
+            [.endWorker(life: self.life)]
+                + self.lose("node \(node) no longer has its labels or input", isNodeLost: true)
         case .preparing(let node, let order) where self.lacking.contains(node):
-            self.copied(order, "it lacks the program's labels or input now", isNodeLost: true)
+            self.copied(order, "it no longer has the program's labels or input", isNodeLost: true)
         default: []
         }
     }
@@ -319,7 +320,8 @@ package struct StreamSupervisor: Sendable {
     private static func text(ofMissing checkpoint: StreamCheckpoint) -> String {
         let holders = checkpoint.holders.map(\.description).joined(separator: ", ")
         return
-            "waits for one of the nodes \(holders), which have checkpoint \(checkpoint.number) of \(checkpoint.stream)"
+            "is waiting for one of the nodes \(holders), which have checkpoint \(checkpoint.number) of "
+            + "\(checkpoint.stream)"
     }
 
     private mutating func order(
@@ -365,14 +367,14 @@ package struct StreamSupervisor: Sendable {
             guard let problem else { return self.launch(on: node) }
             self.lastNode = node
             self.isLastNodeFit = false
-            return self.pause(isFruitless: !isNodeLost, because: "node \(node) can't begin: \(problem)")
+            return self.pause(isFruitless: !isNodeLost, because: "node \(node) cannot start the program: \(problem)")
         }
         guard let stream = self.publications.first(where: { $0.value.orders[order] != nil })?.key,
             let node = self.publications[stream]?.orders.removeValue(forKey: order)
         else { return [] }
         var effects: [Effect] = []
         if let problem {
-            effects.append(.note("node \(node) has no copy of a checkpoint of \(stream): \(problem)"))
+            effects.append(.note("could not copy a checkpoint of \(stream) to node \(node): \(problem)"))
             self.unfitNodes.insert(node)
         } else {
             self.unfitNodes.remove(node)
@@ -446,7 +448,8 @@ package struct StreamSupervisor: Sendable {
             self.phase = .ended
             if let detail = self.failureDetail { return [.end(.failed, detail: detail)] }
             let text =
-                "it was begun \(self.fruitlessCount == 1 ? "once" : "\(self.fruitlessCount) times") without coming to a new checkpoint; the last time \(reason)"
+                "it was started \(self.fruitlessCount == 1 ? "once" : "\(self.fruitlessCount) times") without "
+                + "completing a new checkpoint; the last attempt ended because \(reason)"
             return [.giveUp(text)]
         }
         let doubled = self.configuration.pauseMinimum << Int64(max(0, min(self.fruitlessCount - 2, 16)))
@@ -465,7 +468,7 @@ package struct StreamSupervisor: Sendable {
         let limit = self.hasConnected ? self.configuration.silenceTimeout : self.configuration.startTimeout
         guard self.now - self.heardAt >= limit else { return self.giveUpCopies() }
         return [.endWorker(life: self.life)]
-            + self.lose("nothing was heard of its worker for \(limit / 1_000) s", isNodeLost: false)
+            + self.lose("its worker did not respond for \(limit / 1_000) s", isNodeLost: false)
     }
 
     /// Stops waiting for copies that have timed out, although their data still speeds up the next checkpoint.
@@ -474,7 +477,7 @@ package struct StreamSupervisor: Sendable {
             !$0.value.orders.isEmpty && self.now - $0.value.startedAt >= self.configuration.copyTimeout
         }
         let orders = late.values.flatMap(\.orders.keys).sorted()
-        return orders.flatMap { self.copied($0, "it takes too long") }
+        return orders.flatMap { self.copied($0, "the copy timed out") }
     }
 
     private mutating func requestStop() -> [Effect] {

@@ -26,8 +26,8 @@ package struct SplitDescriptor: Hashable, Sendable {
     package let places: Set<Int>?
 
     package init(id: SplitID, weightBytes: Int64, places: Set<Int>? = nil) {
-        precondition(weightBytes >= 0, "work isn't negative")
-        precondition(places?.isEmpty != true, "somebody can read it")
+        precondition(weightBytes >= 0, "the weight of a split must not be negative")
+        precondition(places?.isEmpty != true, "at least one worker must be able to read a split")
         self.id = id
         self.weightBytes = weightBytes
         self.places = places

@@ -42,7 +42,7 @@ package struct WorkerPlacement: Sendable {
 
     /// Creates a placement for `workerCount` workers, which must be at least 1.
     package init(stages: [StageShape], workerCount: Int) {
-        precondition(workerCount >= 1, "a job runs somewhere")
+        precondition(workerCount >= 1, "a job needs at least one worker")
         self.parallelisms = stages.map(\.parallelism)
         self.workerCount = workerCount
     }

@@ -69,7 +69,7 @@ final class DiskSpillRunReader: SpillRunReader {
         do throws(EnvironmentError) {
             count = try unsafe self.source.file.read(at: self.offset, into: buffer)
         } catch {
-            throw SpillError(.failed, "can't read back what was spilled: \(error)")
+            throw SpillError(.failed, "cannot read spilled data: \(error)")
         }
         guard count == stored.length else { throw self.damaged("the file ends at byte \(self.offset + Int64(count))") }
         let header = unsafe SpillBlock(UnsafeRawBufferPointer(buffer))
@@ -79,14 +79,14 @@ final class DiskSpillRunReader: SpillRunReader {
             (1...SpillLimits.blockBytes).contains(header.contentLength),
             header.run == self.source.run,
             header.index == self.index
-        else { throw self.damaged("its header isn't what was written") }
+        else { throw self.damaged("its header does not match what was written") }
         return header
     }
 
     private func damaged(_ detail: String) -> SpillError {
         let message =
-            "can't read back what was spilled to '\(self.source.file.path)': block \(self.index) of run "
-            + "\(self.source.run), at byte \(self.offset), is damaged (\(detail)); check the disk and run the job again"
+            "cannot read spilled data from '\(self.source.file.path)': block \(self.index) of run \(self.source.run), "
+            + "at byte \(self.offset), is damaged (\(detail)); check the disk and run the job again"
         return SpillError(.corrupt, message)
     }
 }

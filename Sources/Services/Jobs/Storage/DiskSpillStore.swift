@@ -56,13 +56,13 @@ final class DiskSpillRunWriter: SpillRunWriter {
     }
 
     func append(_ block: UnsafeRawBufferPointer) throws(SpillError) {
-        precondition((1...SpillLimits.blockBytes).contains(block.count), "a spill block has from 1 byte to 1 MiB")
+        precondition((1...SpillLimits.blockBytes).contains(block.count), "a spill block has between 1 byte and 1 MiB")
         try self.codecs.withCodec { codec throws(SpillError) in
             let frameLength: Int
             do throws(CompressionError) {
                 frameLength = try unsafe codec.compress(block)
             } catch {
-                throw SpillError(.failed, "can't spill \(block.count) bytes: \(error); give the job more memory")
+                throw SpillError(.failed, "cannot spill \(block.count) bytes: \(error); give the job more memory")
             }
             let length = SpillBlock.headerLength + frameLength
             let header = SpillBlock(
@@ -122,6 +122,6 @@ struct StoredBlock: Sendable {
 
 extension SpillError {
     init(_ error: EnvironmentError) {
-        self.init(error.reason == .noSpace ? .noSpace : .failed, "can't spill: \(error)")
+        self.init(error.reason == .noSpace ? .noSpace : .failed, "cannot spill: \(error)")
     }
 }

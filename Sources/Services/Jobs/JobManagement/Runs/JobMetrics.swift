@@ -8,13 +8,13 @@ extension NodeMetrics {
         let states = Dictionary(grouping: jobs) { "\($0.state)" }.sorted { $0.key < $1.key }
         self.add(
             "jobs",
-            "Jobs by state, as the node that leads them knows them.",
+            "Number of jobs in each state, as known to the leader node.",
             .gauge,
             states.map { (Self.labels([("state", $0.key)]), $0.value.count) }
         )
         self.add(
             "job_restarts_total",
-            "How often a job that hasn't ended was begun again, as the node that leads them knows it.",
+            "Number of restarts of an active job, as known to the leader node.",
             .counter,
             jobs.filter { !$0.state.isTerminal }
                 .map { (Self.labels([("job", JobName.text(of: $0.id))]), Int($0.restarts.count)) }
@@ -78,17 +78,31 @@ extension NodeMetrics {
             guard let now = known.now, let watermark = known.status.watermark else { return nil }
             return (known.labels, Double(now - watermark) / 1_000)
         }
-        self.add("operator_watermark_lag_seconds", "By how much its event time is behind the clock.", .gauge, lags)
+        self.add(
+            "operator_watermark_lag_seconds",
+            "How far the event time of an operator lags behind the wall clock.",
+            .gauge,
+            lags
+        )
     }
 
     private typealias OperatorCount = (name: String, path: KeyPath<OperatorStatus, Int64>, kind: Kind, help: String)
 
     private static var countsOfOperators: [OperatorCount] {
         [
-            ("records_total", \.records, .counter, "What came to an operator since its stream or job was last begun."),
-            ("bytes_total", \.bytes, .counter, "Bytes of that."),
-            ("busy_percent", \.busyPercent, .gauge, "How much of the time its subtasks were at work."),
-            ("pressure_percent", \.pressurePercent, .gauge, "How much of it they waited for the next ones or a sink."),
+            (
+                "records_total", \.records, .counter,
+                "Records received by an operator since its stream or job was last started."
+            ),
+            (
+                "bytes_total", \.bytes, .counter,
+                "Bytes received by an operator since its stream or job was last started."
+            ),
+            ("busy_percent", \.busyPercent, .gauge, "Percentage of time that the subtasks of an operator were busy."),
+            (
+                "pressure_percent", \.pressurePercent, .gauge,
+                "Percentage of time that the subtasks waited for downstream subtasks or a sink."
+            ),
         ]
     }
 
@@ -96,9 +110,12 @@ extension NodeMetrics {
 
     private static var countsOfSubtasks: [SubtaskCount] {
         [
-            ("records_total", \.records, .counter, "What came to a subtask; of many, those that got most."),
-            ("bytes_total", \.bytes, .counter, "Bytes of that."),
-            ("busy_percent", \.busyPercent, .gauge, "How much of the time it was at work."),
+            (
+                "records_total", \.records, .counter,
+                "Records received by a subtask. If there are many, only those that received most are listed."
+            ),
+            ("bytes_total", \.bytes, .counter, "Bytes received by a subtask."),
+            ("busy_percent", \.busyPercent, .gauge, "Percentage of time that a subtask was busy."),
         ]
     }
 
@@ -106,13 +123,22 @@ extension NodeMetrics {
 
     private static var countsOfStreams: [Count] {
         [
-            ("input_records_total", \.inputRecords, .counter, "Records read since the stream was last begun."),
-            ("output_records_total", \.outputRecords, .counter, "Results written since the stream was last begun."),
-            ("late_records_total", \.lateRecords, .counter, "Records that came behind the end of their windows."),
-            ("rejected_records_total", \.rejectedRecords, .counter, "Records that couldn't be read or processed."),
-            ("lag_records", \.lagRecords, .gauge, "Records that are there and weren't read yet."),
-            ("source_pressure_percent", \.sourcePressure, .gauge, "How much of the time reading waited for windows."),
-            ("window_pressure_percent", \.windowPressure, .gauge, "How much of the time windows waited for a sink."),
+            ("input_records_total", \.inputRecords, .counter, "Records read since the stream was last started."),
+            ("output_records_total", \.outputRecords, .counter, "Results written since the stream was last started."),
+            ("late_records_total", \.lateRecords, .counter, "Records that arrived after their windows had closed."),
+            ("rejected_records_total", \.rejectedRecords, .counter, "Records that could not be read or processed."),
+            (
+                "lag_records", \.lagRecords, .gauge,
+                "Records that are available at the source but have not been read yet."
+            ),
+            (
+                "source_pressure_percent", \.sourcePressure, .gauge,
+                "Percentage of time that the source was blocked by backpressure from windows."
+            ),
+            (
+                "window_pressure_percent", \.windowPressure, .gauge,
+                "Percentage of time that windows were blocked by backpressure from a sink."
+            ),
             ("checkpoint_bytes", \.checkpointBytes, .gauge, "Size on disk of the newest checkpoint."),
         ]
     }
@@ -121,10 +147,10 @@ extension NodeMetrics {
 
     private static var timesOfStreams: [Time] {
         [
-            ("watermark_lag", "By how much event time is behind the clock.", self.watermarkLag),
+            ("watermark_lag", "How far event time lags behind the wall clock.", self.watermarkLag),
             ("checkpoint_age", "Time since the newest checkpoint.", { $0.checkpointAge }),
             ("checkpoint_duration", "How long the newest checkpoint took.", { $0.checkpointMilliseconds }),
-            ("recovery", "From the last start of the stream to its first record.", { $0.recoveryMilliseconds }),
+            ("recovery", "Time from the last start of the stream to its first record.", { $0.recoveryMilliseconds }),
         ]
     }
 

@@ -75,7 +75,7 @@ final class MixedProgramRun: ManagedRun {
     func run() {
         let thread: WorkThread
         do { thread = try WorkThread(name: "weir-stream") } catch {
-            return self.catalog.node.note("can't start \(JobName.text(of: self.job.id)): \(error)")
+            return self.catalog.node.note("cannot start \(JobName.text(of: self.job.id)): \(error)")
         }
         defer { thread.close() }
         let isWanted = { self.state.withLock { !$0.isAbandoned } }

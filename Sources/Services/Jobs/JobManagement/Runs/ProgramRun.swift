@@ -124,8 +124,8 @@ final class ProgramRun: ManagedRun {
                 JobProgressReport(situation: self.inputSites.want ?? $0.reason, streams: [], startup: $0)
             }
         }
-        let want = self.workers.want(of: self.job.id).map { "; a worker waits for \($0)" } ?? ""
-        let problem = self.state.withLock { $0.problem }.map { "tries again and again: \($0)" }
+        let want = self.workers.want(of: self.job.id).map { "; a worker is waiting for \($0)" } ?? ""
+        let problem = self.state.withLock { $0.problem }.map { "is retrying after a failure: \($0)" }
         let situation = problem ?? (report.situation + want)
         return JobProgressReport(situation: situation, streams: [], batches: report.batches, startup: startup)
     }
@@ -134,10 +134,10 @@ final class ProgramRun: ManagedRun {
     var startup: JobStartup? {
         if let want = self.inputSites.want { return JobStartup(want) }
         let (report, isOver, registersActors) = self.state.withLock { ($0.report, $0.isOver, $0.registersActors) }
-        guard let report else { return isOver ? nil : JobStartup("prepares its program") }
+        guard let report else { return isOver ? nil : JobStartup("is preparing its program") }
         guard registersActors, !self.hasStarted(report) else { return nil }
         return JobStartup(
-            report.isDeployed ? "evaluates its top level" : "has not registered its actors and services yet"
+            report.isDeployed ? "is evaluating its top level" : "has not registered its actors and services yet"
         )
     }
 
@@ -154,7 +154,7 @@ final class ProgramRun: ManagedRun {
     /// Phrases that describe what the top level is doing apart from running jobs.
     var activities: [String] {
         let (report, problem) = self.state.withLock { ($0.report, $0.problem) }
-        return [report?.actorActivity, problem.map { "its top level is retried: \($0)" }].compactMap(\.self)
+        return [report?.actorActivity, problem.map { "its top level is being retried: \($0)" }].compactMap(\.self)
     }
 
     private func finish(_ end: End) {
@@ -226,7 +226,7 @@ final class ProgramRun: ManagedRun {
         }
         let source = SourceFile(name: self.job.program.name, bytes: self.job.program.source)
         guard let program = self.runner.check(source) else {
-            return end(.failed, "the program doesn't check on this node: run the same weir everywhere")
+            return end(.failed, "the program does not compile on this node; run the same version of weir on all nodes")
         }
         self.state.withLock { $0.registersActors = program.definesActors && self.job.program.job.isEmpty }
         self.waitForInput()
@@ -244,7 +244,7 @@ final class ProgramRun: ManagedRun {
             attempt.ownOutputs = Set(self.catalog.read()?.outputs ?? [])
             let startedAt = self.clock.now
             let outcome = self.run(program, attempt, report)
-            guard self.state.withLock({ $0.end != .abandoned }) else { return "another node goes on with it" }
+            guard self.state.withLock({ $0.end != .abandoned }) else { return "another node has taken over the job" }
             let (state, failure) = outcome.ending(of: source)
             guard state == .failed, patience.failed(after: self.clock.now - startedAt), self.pause() else {
                 defer { self.runner.cleanUp(after: program, job: self.job.id) }

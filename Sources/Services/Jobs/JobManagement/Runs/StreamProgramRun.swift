@@ -104,7 +104,7 @@ final class StreamProgramRun: ManagedRun {
         let isExpectingStreams = !hasReported && self.delegated?.expectedNames?.isEmpty != true
         let startup =
             isExpectingStreams
-            ? JobStartup("no stream runs yet: the job \(situation)")
+            ? JobStartup("no stream is running yet: the job \(situation)")
             : JobStartup(streams: streams.compactMap { StreamStatus(parsing: $0) })
         return JobProgressReport(situation: situation, streams: streams, startup: startup)
     }
@@ -277,7 +277,7 @@ final class StreamProgramRun: ManagedRun {
     private func tell(_ restart: StreamSupervisor.Restart, _ epoch: UInt64) {
         let failure = restart.detail.flatMap { ProgramResult(json: $0)?.failure }.map { ": \($0)" } ?? ""
         let reason = restart.reason + failure
-        self.node.note("job-\(self.id) begins again from its checkpoints: \(reason)")
+        self.node.note("job-\(self.id) is restarting from its checkpoints: \(reason)")
         let node = restart.node ?? self.workers.id
         self.catalog.note(restart.isFailure ? .failure : .move, because: reason, on: node, epoch)
     }
@@ -375,7 +375,13 @@ final class StreamProgramRun: ManagedRun {
                 self.leave(.workerEnded(life: number, how: end.text, isNodeLost: isNodeLost))
             }
         } catch {
-            self.leave(.workerEnded(life: number, how: "couldn't be waited for: \(error)", isNodeLost: false))
+            self.leave(
+                .workerEnded(
+                    life: number,
+                    how: "could not be started because the manager cannot listen for it: \(error)",
+                    isNodeLost: false
+                )
+            )
         }
     }
 

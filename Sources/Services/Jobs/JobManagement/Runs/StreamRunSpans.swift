@@ -17,7 +17,7 @@ struct StreamRunSpans {
 
     /// Starts the span of a worker process, and returns the parent context for the process's own spans.
     mutating func launch(_ life: Int, on node: ReplicaID) -> TraceContext {
-        self.endWorker(failure: "another took its place")
+        self.endWorker(failure: "it was replaced by another worker")
         self.life = life
         let worker = self.run.begin("worker on node \(node)", ["weir.life": .number(Int64(life))])
         self.worker = worker
@@ -52,7 +52,9 @@ struct StreamRunSpans {
     private static func name(_ checkpoint: StreamCheckpoint) -> String { "\(checkpoint.number) \(checkpoint.stream)" }
 
     private mutating func endWorker(failure: String?) {
-        for span in self.checkpoints.values { span.end(failure: failure ?? "the program ended before it") }
+        for span in self.checkpoints.values {
+            span.end(failure: failure ?? "the program ended before the checkpoint was stored")
+        }
         self.checkpoints = [:]
         self.worker?.end(failure: failure)
         self.worker = nil
@@ -60,7 +62,7 @@ struct StreamRunSpans {
 
     mutating func end() {
         self.endWorker(failure: "the run ended")
-        self.run["weir.state"] = .text(self.endsAs.map { "\($0)" } ?? "left to another node")
+        self.run["weir.state"] = .text(self.endsAs.map { "\($0)" } ?? "taken over by another node")
         self.run.end(failure: self.endsAs == .failed ? "it failed" : nil)
     }
 }

@@ -39,7 +39,7 @@ final class SavepointCopier: Sendable {
         let known = self.replies.withLock { replies -> NodeReply? in
             if let known = replies[request] { return known }
             guard replies.workingCount < Self.waitingLimit else {
-                return .problem("too many savepoints are being made")
+                return .problem("too many savepoints are in progress; try again later")
             }
             replies.begin(request)
             return nil
@@ -95,7 +95,9 @@ final class SavepointCopier: Sendable {
             try disk.rename("\(draft)/whole/checkpoint-\(number)", to: path)
             try disk.synchronizeDirectory(target)
         } catch {
-            guard (try? disk.list(path)) == nil else { throw .state("'\(path)' exists; name another directory") }
+            guard (try? disk.list(path)) == nil else {
+                throw .state("'\(path)' already exists; specify another directory")
+            }
             throw .disk(error)
         }
         return path
@@ -103,7 +105,7 @@ final class SavepointCopier: Sendable {
 
     private func checkpoints(of job: UInt64) throws(CheckpointError) -> [StreamCheckpoint] {
         guard let known = CatalogClient(node: self.node, job: job).read() else {
-            throw .state("nobody says which checkpoints it has; try again")
+            throw .state("cannot read the job's checkpoints from the catalog; try again")
         }
         return known.checkpoints
     }

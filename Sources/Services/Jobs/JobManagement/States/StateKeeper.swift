@@ -84,7 +84,7 @@ final class StateKeeper: Sendable {
                 return .bytes(bytes)
             case .copy, .keepOnly, .progress, .save, .log, .trace, .slots, .runs, .files, .check, .results,
                 .find, .hasDirectory, .history, .load, .startups, .inspect:
-                return .problem("it isn't about a file")
+                return .problem("the request is not a file request")
             }
         } catch {
             return error.reason == .notFound ? .missing : .problem("\(error)")
@@ -97,7 +97,11 @@ final class StateKeeper: Sendable {
         guard parts.first?.hasPrefix("job-") == true, parts.allSatisfy({ !$0.isEmpty && $0 != "." && $0 != ".." }),
             !relative.utf8.contains(0)
         else {
-            throw EnvironmentError("read '\(relative)'", reason: .notPermitted, detail: "it isn't a stream's state")
+            throw EnvironmentError(
+                "read '\(relative)'",
+                reason: .notPermitted,
+                detail: "the path is not part of a stream's state"
+            )
         }
         return "\(self.directory)/\(relative)"
     }
@@ -135,7 +139,7 @@ final class StateKeeper: Sendable {
         }
     }
 
-    private static let overtaken = NodeReply.problem("a newer order took its place")
+    private static let overtaken = NodeReply.problem("the copy was superseded by a newer command")
 
     /// The time in milliseconds that a terminated worker may take to exit.
     private static let endTimeout: Int64 = 10_000
@@ -147,7 +151,7 @@ final class StateKeeper: Sendable {
             // earlier run.
             let pause = Wakeup()
             for _ in 0..<Self.endTimeout / 20 where !isFree() { pause.wait(milliseconds: 20) }
-            guard isFree() else { return .problem("an earlier worker of the job doesn't end there") }
+            guard isFree() else { return .problem("an earlier worker of the job on that node has not exited") }
             if order.isForWorker {
                 try self.removeStreams(of: folder, but: Set(order.checkpoints.map(\.stream)))
             }

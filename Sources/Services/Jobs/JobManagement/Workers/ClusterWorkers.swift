@@ -390,12 +390,12 @@ final class ClusterWorkers: Sendable {
                     self.noteEnd(of: worker, end)
                     tell(end)
                 }
-                self.logs.note("\(name), begins as \(process.summary)", of: order.job)
+                self.logs.note("\(name), started as \(process.summary)", of: order.job)
                 state.running[worker] = (process, order)
             }
             tell(nil)
         } catch {
-            let end = ProcessEnd.other("couldn't be started: \(error)")
+            let end = ProcessEnd.other("could not be started: \(error)")
             self.noteEnd(of: worker, end)
             tell(end)
         }
@@ -413,13 +413,13 @@ final class ClusterWorkers: Sendable {
             if !running.order.isEnd { running.worker.end() }
         } else {
             // The start command may still arrive.
-            let end = knownEnd ?? .other("was ended before it began")
+            let end = knownEnd ?? .other("was cancelled before it started")
             if knownEnd == nil { self.noteEnd(of: worker, end) }
             tell(end)
         }
     }
 
-    private static func name(of order: WorkerOrder) -> String { "worker \(order.place), life \(order.life)" }
+    private static func name(of order: WorkerOrder) -> String { "worker \(order.place), incarnation \(order.life)" }
 
     private func noteEnd(of worker: RunningWorker, _ end: ProcessEnd) {
         self.state.withLock { state in
@@ -466,7 +466,7 @@ private struct RemoteWorker: LaunchedWorker {
     let number: UInt64
 
     var summary: String {
-        self.target.map { "a process on node \($0)" } ?? "a process that waits for \(self.needs.summary)"
+        self.target.map { "a process on node \($0)" } ?? "a process that is waiting for \(self.needs.summary)"
     }
 
     func end() { self.workers.end(self.number, on: self.target) }

@@ -14,7 +14,7 @@ struct NodeNeeds: Hashable, Sendable {
 
     /// A human-readable description of the node that the job waits for if no suitable node is up.
     var summary: String {
-        self.seeing == nil ? "a node with \(self.labels)" : "a node that sees what it reads"
+        self.seeing == nil ? "a node with \(self.labels)" : "a node that can access its input"
     }
 }
 

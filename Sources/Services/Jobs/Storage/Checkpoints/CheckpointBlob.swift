@@ -160,7 +160,7 @@ final class BlobFrames {
         }
         do {
             guard try self.bytes(8) == CheckpointBlob.magic else {
-                throw CheckpointError.damaged(path, "it begins wrongly")
+                throw CheckpointError.damaged(path, "it does not start with a valid header")
             }
         } catch {
             throw Self.failure(error, path)
@@ -196,11 +196,11 @@ final class BlobFrames {
         guard contentLength <= CheckpointBlob.frameLimit,
             length <= ZstdBlockCompressor.bound(CheckpointBlob.frameLimit)
         else {
-            throw CheckpointError.damaged(self.path, "a frame is longer than any")
+            throw CheckpointError.damaged(self.path, "a frame exceeds the maximum length")
         }
         let frame = try self.bytes(length)
         guard UInt64(CheckpointBlob.checksum(header[..<8], frame[...])) == Self.number(header[8...]) else {
-            throw CheckpointError.damaged(self.path, "a frame isn't as it was written")
+            throw CheckpointError.damaged(self.path, "the checksum of a frame does not match")
         }
         self.byteCount += Int64(contentLength)
         return (frame, contentLength)
@@ -210,10 +210,10 @@ final class BlobFrames {
     func end(byteCount: Int64) throws(CheckpointError) {
         do {
             guard Self.number(try self.bytes(8)[...]) == UInt64(self.byteCount), self.byteCount == byteCount else {
-                throw CheckpointError.damaged(self.path, "it isn't as long as it should be")
+                throw CheckpointError.damaged(self.path, "its content does not have the expected length")
             }
             guard try self.file.size == self.offset else {
-                throw CheckpointError.damaged(self.path, "something follows its end")
+                throw CheckpointError.damaged(self.path, "it has unexpected data after its end marker")
             }
         } catch {
             throw Self.failure(error, self.path)
@@ -235,7 +235,7 @@ final class BlobFrames {
             let target = unsafe UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(room)[..<count])
             found = try unsafe file.read(at: offset, into: target)
         }
-        guard bytes.count == count else { throw CheckpointError.damaged(self.path, "it is cut off") }
+        guard bytes.count == count else { throw CheckpointError.damaged(self.path, "it is truncated") }
         self.offset += Int64(count)
         return bytes
     }

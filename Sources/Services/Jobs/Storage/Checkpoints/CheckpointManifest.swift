@@ -178,26 +178,31 @@ extension CheckpointManifest {
 
     package init(parsing bytes: [UInt8]) throws(ManifestError) {
         guard let text = String(validating: bytes, as: UTF8.self) else {
-            throw ManifestError(line: 1, reason: "it isn't text")
+            throw ManifestError(line: 1, reason: "it is not valid UTF-8")
         }
         var lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         guard lines.popLast() == "", let last = lines.popLast(), last.hasPrefix("end ") else {
-            throw ManifestError(line: lines.count + 1, reason: "it is cut off")
+            throw ManifestError(line: lines.count + 1, reason: "it is truncated")
         }
         let body = text.utf8.prefix(text.utf8.count - last.utf8.count - 1)
         guard last.dropFirst(4) == String(Self.hash(body), radix: 16) else {
-            throw ManifestError(line: lines.count + 1, reason: "the hash doesn't match: it was changed or damaged")
+            throw ManifestError(
+                line: lines.count + 1,
+                reason: "the hash does not match: the file was modified or is corrupt"
+            )
         }
         guard lines.first.map(String.init) == Self.header else {
-            throw ManifestError(line: 1, reason: "another version of Weir wrote it")
+            throw ManifestError(line: 1, reason: "it was written by another version of Weir")
         }
         self.init(number: 0, job: "", parallelism: 0, createdAt: 0, watermark: 0)
         for (index, line) in lines.enumerated().dropFirst() {
             let fields = line.split(separator: " ", omittingEmptySubsequences: false).map(String.init)
-            guard self.take(fields) else { throw ManifestError(line: index + 1, reason: "'\(line)' makes no sense") }
+            guard self.take(fields) else {
+                throw ManifestError(line: index + 1, reason: "'\(line)' is not a valid entry")
+            }
         }
         guard self.number > 0, self.parallelism > 0 else {
-            throw ManifestError(line: lines.count, reason: "it doesn't say its number")
+            throw ManifestError(line: lines.count, reason: "the checkpoint number or the parallelism is missing")
         }
     }
 

@@ -25,7 +25,7 @@ extension DiskCheckpointStore {
             // The removal must succeed, because a run that resumes here uses the newest checkpoint that it finds.
             guard (try? self.manifest(number)) == nil else {
                 throw .state(
-                    "can't remove checkpoint \(number) from '\(self.directory)', which counts for nothing any more"
+                    "cannot remove the obsolete checkpoint \(number) from '\(self.directory)'"
                 )
             }
         }

@@ -18,7 +18,7 @@ extension DiskCheckpointStore {
         copy.isSavepoint = true
         let directory = target.path(number)
         guard try !target.list().numbers.contains(number) else {
-            throw .state("can't make a savepoint: '\(directory)' exists; name another directory")
+            throw .state("cannot create a savepoint: '\(directory)' already exists; specify another directory")
         }
         do throws(CheckpointError) {
             try self.copyFiles(of: original, to: target, directory)

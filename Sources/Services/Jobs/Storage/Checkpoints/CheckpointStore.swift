@@ -14,7 +14,7 @@ package enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible
         switch self {
         case .disk(let error): error.description
         case .damaged(let path, let reason):
-            "can't use '\(path)' of a checkpoint: \(reason); an older checkpoint may still be whole"
+            "cannot use the checkpoint file '\(path)': \(reason); an older checkpoint may still be intact"
         case .state(let reason): reason
         }
     }
@@ -264,7 +264,7 @@ package struct DiskCheckpointStore: CheckpointStore {
             let file = try self.disk.openFile(path)
             let size = try file.size
             guard size <= CheckpointManifest.byteLimit else {
-                throw CheckpointError.damaged(path, "it is larger than any manifest")
+                throw CheckpointError.damaged(path, "it exceeds the maximum size of a manifest")
             }
             var bytes = [UInt8](repeating: 0, count: Int(size))
             let result = unsafe bytes.withUnsafeMutableBytes { buffer in
@@ -273,7 +273,9 @@ package struct DiskCheckpointStore: CheckpointStore {
             bytes.removeLast(bytes.count - (try result.get()))
             var manifest = try CheckpointManifest(parsing: bytes)
             manifest.fingerprints = self.fingerprints(of: number)
-            guard manifest.number == number else { throw CheckpointError.damaged(path, "it is that of another one") }
+            guard manifest.number == number else {
+                throw CheckpointError.damaged(path, "it is the manifest of another checkpoint")
+            }
             return manifest
         } catch let error as CheckpointError {
             throw error
@@ -299,7 +301,7 @@ package struct DiskCheckpointStore: CheckpointStore {
     package func deliveredCheckpoint(of sink: String) throws(CheckpointError) -> Int64? {
         guard let text = try self.line("delivered-\(sink)") else { return nil }
         guard let number = Int64(text) else {
-            throw .damaged("\(self.directory)/delivered-\(sink)", "it doesn't hold a number")
+            throw .damaged("\(self.directory)/delivered-\(sink)", "it does not contain a number")
         }
         return number
     }

@@ -54,7 +54,7 @@ package struct RecordFileReader {
         do {
             while block.count < Self.recordsPerBlock, try self.entries.next(into: block) {}
         } catch {
-            throw .damaged(self.path, "a record is cut off")
+            throw .damaged(self.path, "a record is truncated")
         }
     }
 }

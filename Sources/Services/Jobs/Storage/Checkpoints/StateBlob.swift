@@ -87,7 +87,7 @@ package struct StateBlobReader {
         while true {
             if let chunk = try self.takeChunk() { return chunk }
             guard let frame = try self.frames.next() else {
-                guard self.bytes.count == self.offset else { throw .damaged(self.path, "a chunk is cut off") }
+                guard self.bytes.count == self.offset else { throw .damaged(self.path, "a chunk is truncated") }
                 try self.frames.end(byteCount: self.expectedByteCount)
                 return nil
             }
@@ -217,7 +217,7 @@ package struct CheckpointReader {
     /// Advances to the next part.
     private mutating func end(_ part: Part, _ pieces: [Int: CheckpointManifest.Piece]) throws(CheckpointError) {
         guard pieces.keys.allSatisfy({ self.found.contains($0) }) else {
-            throw .damaged(part.blob.file, "a piece isn't in it that its manifest names")
+            throw .damaged(part.blob.file, "it lacks a piece that the manifest lists")
         }
         self.parts.removeLast()
         self.reader = nil

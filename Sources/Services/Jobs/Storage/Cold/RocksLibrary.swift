@@ -15,12 +15,12 @@ struct RocksLibrary: @unchecked Sendable {
         defer { unsafe functions.deallocate() }
         var problem: UnsafePointer<CChar>?
         guard unsafe weir_rocksdb_load(functions, &problem) == 1 else {
-            let reason = unsafe problem.map { unsafe String(cString: $0) } ?? "it isn't there"
+            let reason = unsafe problem.map { unsafe String(cString: $0) } ?? "the library was not found"
             throw SpillError(
                 .failed,
-                "can't put the states of keys on disk: RocksDB can't be loaded: \(reason); install its package (Debian 12: "
-                    + "librocksdb7.8, Debian 13: librocksdb9.10, Ubuntu 24.04: librocksdb8.9, elsewhere: rocksdb), or give the "
-                    + "stream more --memory"
+                "cannot move keyed state to disk: RocksDB cannot be loaded: \(reason); install its package (Debian 12: "
+                    + "librocksdb7.8, Debian 13: librocksdb9.10, Ubuntu 24.04: librocksdb8.9, elsewhere: rocksdb), or "
+                    + "give the stream more --memory"
             )
         }
         return unsafe RocksLibrary(functions: functions.pointee)
@@ -52,8 +52,8 @@ struct RocksFailure {
             } else if message.hasPrefix("Corruption") {
                 (.corrupt, "check the disk, and run the job again")
             } else {
-                (.failed, "check the path and the machine's log, or choose another directory with TMPDIR")
+                (.failed, "check the path and the system log, or choose another directory with TMPDIR")
             }
-        return SpillError(reason, "can't \(self.attempt) the states of keys in '\(self.path)': \(message); \(advice)")
+        return SpillError(reason, "cannot \(self.attempt) the keyed state in '\(self.path)': \(message); \(advice)")
     }
 }

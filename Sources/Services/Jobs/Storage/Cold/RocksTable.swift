@@ -26,7 +26,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
             unsafe functions.options_destroy(options)
             unsafe functions.options_destroy(base)
         }
-        let opening = RocksFailure(attempt: "make a database for", path: place.path)
+        let opening = RocksFailure(attempt: "create a database for", path: place.path)
         try unsafe opening.check(library) { problem in
             unsafe functions.get_options_from_string(
                 base,
@@ -41,7 +41,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
         guard let handle = unsafe handle, let batch = unsafe functions.writebatch_create(),
             let writeOptions = unsafe functions.writeoptions_create(),
             let readOptions = unsafe functions.readoptions_create()
-        else { throw opening.error("memory is exhausted") }
+        else { throw opening.error("out of memory") }
         unsafe functions.writeoptions_disable_WAL(writeOptions, 1)
         self.library = library
         self.place = place
@@ -111,7 +111,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
 
     func makeSnapshot() throws(SpillError) -> any ColdSnapshot {
         guard let snapshot = unsafe self.library.functions.create_snapshot(self.handle) else {
-            throw self.failure("freeze").error("the database can't make a snapshot")
+            throw self.failure("freeze").error("the database cannot create a snapshot")
         }
         return unsafe RocksSnapshot(self, snapshot)
     }
@@ -173,7 +173,7 @@ final class RocksCursor: ColdCursor {
         _ = unsafe end.initialize(from: range.end.map { CChar(bitPattern: $0) })
         guard let options = unsafe functions.readoptions_create() else {
             unsafe end.deallocate()
-            throw table.failure("read").error("memory is exhausted")
+            throw table.failure("read").error("out of memory")
         }
         unsafe functions.readoptions_set_iterate_upper_bound(options, end.baseAddress, end.count)
         if let snapshot {
@@ -184,7 +184,7 @@ final class RocksCursor: ColdCursor {
         guard let iterator = unsafe functions.create_iterator(table.handle, options) else {
             unsafe functions.readoptions_destroy(options)
             unsafe end.deallocate()
-            throw table.failure("read").error("memory is exhausted")
+            throw table.failure("read").error("out of memory")
         }
         self.table = table
         self.snapshot = snapshot

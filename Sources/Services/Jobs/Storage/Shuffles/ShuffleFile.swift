@@ -54,7 +54,7 @@ package struct ShuffleFile: Sendable {
             try reader.end()
             self.blocks = Dictionary(grouping: blocks, by: \.channel)
         } catch {
-            throw SpillError(.corrupt, "'\(path)' isn't what a map has stored: \(error)")
+            throw SpillError(.corrupt, "'\(path)' is not a valid shuffle file: \(error)")
         }
     }
 
@@ -153,7 +153,7 @@ package final class ShuffleFileReader {
         do throws(CompressionError) {
             self.decompressor = try ZstdBlockDecompressor()
         } catch {
-            throw SpillError(.failed, "can't read back what a map made: \(error)")
+            throw SpillError(.failed, "cannot read the stored map output: \(error)")
         }
     }
 
@@ -171,7 +171,7 @@ package final class ShuffleFileReader {
             if let checksum = block.checksum {
                 try unsafe self.fill(content, with: block, of: file)
                 guard unsafe CRC32.checksum(UnsafeRawBufferPointer(content)) == checksum else {
-                    throw self.damage(of: block, file, "its checksum is another")
+                    throw self.damage(of: block, file, "its checksum does not match")
                 }
             } else {
                 try unsafe self.decompress(block, of: file, into: content)
@@ -212,6 +212,6 @@ package final class ShuffleFileReader {
     }
 
     private func damage(of block: ShuffleFile.Block, _ file: any DiskFile, _ detail: String) -> SpillError {
-        SpillError(.corrupt, "what a map stored in '\(file.path)' is damaged at byte \(block.offset) (\(detail))")
+        SpillError(.corrupt, "the map output in '\(file.path)' is damaged at byte \(block.offset) (\(detail))")
     }
 }

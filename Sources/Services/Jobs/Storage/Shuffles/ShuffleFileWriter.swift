@@ -54,7 +54,7 @@ package final class ShuffleFileWriter {
         do throws(CompressionError) {
             self.compressor = compresses ? try ZstdBlockCompressor() : nil
         } catch {
-            throw SpillError(.failed, "can't compress what a map makes: \(error)")
+            throw SpillError(.failed, "cannot compress the map output: \(error)")
         }
     }
 
@@ -113,7 +113,7 @@ package final class ShuffleFileWriter {
         do throws(CompressionError) {
             return try unsafe self.compressor?.compress(rows, into: self.frame)
         } catch {
-            throw SpillError(.failed, "can't store \(rows.count) bytes that a map made: \(error)")
+            throw SpillError(.failed, "cannot store \(rows.count) bytes of map output: \(error)")
         }
     }
 

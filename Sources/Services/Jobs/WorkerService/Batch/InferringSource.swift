@@ -140,8 +140,8 @@ package final class InferringSource: Source {
         }
         guard evidence?.exceedsLimit != true else {
             let message =
-                "can't infer the types of '\(self.summary)': it has more than \(TableEvidence.columnLimit) columns; name "
-                + "the types that the program needs, as in :types {:price 'float}"
+                "cannot infer the types of '\(self.summary)': it has more than \(TableEvidence.columnLimit) columns; "
+                + "specify the types that the program needs, as in :types {:price 'float}"
             throw ConnectorError(.user, retry: .never, message)
         }
         self.adopt(evidence, &state)

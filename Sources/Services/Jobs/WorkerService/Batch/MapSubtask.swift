@@ -209,7 +209,7 @@ final class MapSubtask: Subtask {
     }
 
     private func openWriter() throws(SpillError) -> OutputWriter {
-        guard let store else { preconditionFailure("what has no targets is stored") }
+        guard let store else { preconditionFailure("a map without targets has an output store") }
         if let writer { return writer }
         let writer = try store.makeWriter(isCancelled: self.isCancelled)
         self.writer = writer

@@ -21,7 +21,7 @@ final class SubtaskThreads: Sendable {
     ///
     /// `isPinned` gives each thread its own processor; processes that share a machine leave scheduling to the kernel.
     init(count: Int, name: String, isPinned: Bool = true) {
-        precondition(count >= 1, "a worker has a thread")
+        precondition(count >= 1, "a worker has at least one thread")
         self.wakeups = (0..<count).map { _ in Wakeup() }
         self.runningCount = Atomic(count)
         self.name = name

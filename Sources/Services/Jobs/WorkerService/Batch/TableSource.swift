@@ -128,8 +128,8 @@ private struct RecordTable: Sendable {
     private func silence(_ reader: any StreamReader) -> ConnectorError {
         let reason = reader.warning.map { " (\($0))" } ?? ""
         let message =
-            "can't read \(self.source.summary) to its end for a table: nothing came for "
-            + "\(Self.patience.components.seconds) s\(reason); see that it can be reached, and run the job again"
+            "cannot read \(self.source.summary) to its end for a table: no data arrived for "
+            + "\(Self.patience.components.seconds) s\(reason); check that it is reachable, and run the job again"
         return ConnectorError(.external, retry: .never, message)
     }
 
@@ -148,7 +148,7 @@ private struct RecordTable: Sendable {
         do throws(LookupTableError) {
             try body(&builder)
         } catch {
-            throw ConnectorError(.user, retry: .never, "can't make the table of \(self.source.summary): \(error)")
+            throw ConnectorError(.user, retry: .never, "cannot build a table from \(self.source.summary): \(error)")
         }
     }
 }

@@ -37,11 +37,11 @@ extension WorkerReport {
 
     /// Traps, because subtasks in a single process pass their output to each other directly.
     package func store(_ output: StoredOutput, of attempt: SubtaskAttempt) {
-        preconditionFailure("only worker processes store what readers make")
+        preconditionFailure("only worker processes store the output of readers")
     }
 
     package func lose(_ output: ShuffleOutput.ID, _ failure: JobFailure) {
-        preconditionFailure("only worker processes store what readers make")
+        preconditionFailure("only worker processes store the output of readers")
     }
 }
 

@@ -36,7 +36,7 @@ final class ChannelConnection: ExchangeConnection {
             of: NIOBSDSocket.Handle.self
         ) { $0 }
         self.channel = channel
-        self.peer = channel.remoteAddress.map { "\($0)" } ?? "somebody"
+        self.peer = channel.remoteAddress.map { "\($0)" } ?? "an unknown peer"
         self.buffer = .makeBoxSendingValue(ByteBuffer(), eventLoop: channel.eventLoop)
     }
 

@@ -169,16 +169,17 @@ enum ExchangeError: Error, Hashable, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .garbage: "what came isn't the protocol of workers"
-        case .otherVersion: "the other side speaks another version of the protocol; run the same weir everywhere"
-        case .otherJob: "what came is of another job"
-        case .unknownRegion(let region): "what came is of attempt \(region.rawValue), which doesn't run here"
-        case .unexpected(let kind): "a frame of the kind '\(kind)' can't come there"
-        case .unknownChannel(let channel): "there is no channel \(channel) here"
-        case .tooLarge(let byteCount, let limit): "a batch says that it has \(byteCount) bytes; \(limit) are allowed"
-        case .windowExceeded(let byteCount): "\(byteCount) bytes came that no room was promised for"
-        case .rows(let error): "a batch isn't one: \(error)"
-        case .compression(let reason): "a batch can't be decompressed: \(reason)"
+        case .garbage: "the received data does not follow the worker protocol"
+        case .otherVersion: "the peer uses another version of the protocol; run the same version of weir on all nodes"
+        case .otherJob: "the received data belongs to another job"
+        case .unknownRegion(let region):
+            "the received data belongs to attempt \(region.rawValue), which is not running here"
+        case .unexpected(let kind): "a frame of kind '\(kind)' is not expected at this point"
+        case .unknownChannel(let channel): "this worker has no channel \(channel)"
+        case .tooLarge(let byteCount, let limit): "a batch declares \(byteCount) bytes, but the limit is \(limit)"
+        case .windowExceeded(let byteCount): "\(byteCount) bytes exceed the flow-control window"
+        case .rows(let error): "a batch is malformed: \(error)"
+        case .compression(let reason): "a batch cannot be decompressed: \(reason)"
         case .broken(let reason): reason
         }
     }

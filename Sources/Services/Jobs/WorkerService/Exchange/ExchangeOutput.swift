@@ -79,8 +79,8 @@ final class ExchangeOutput: ConnectionEnd {
     }
 
     func lose(_ error: ExchangeError?) {
-        let reason = error.map { "\($0)" } ?? "it was closed there"
-        let message = "the connection to worker \(self.peer) broke: \(reason)"
+        let reason = error.map { "\($0)" } ?? "the peer closed it"
+        let message = "the connection to worker \(self.peer) was lost: \(reason)"
         self.end.lose(self.peer, reason)
         for way in self.ways.values { way.fail(JobFailure(.transient, message: message)) }
     }

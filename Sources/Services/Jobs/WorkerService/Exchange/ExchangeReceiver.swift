@@ -48,7 +48,7 @@ final class ExchangeReceiver: ConnectionEnd {
         if let error, !error.isBreak, let peer = self.connection?.peer {
             self.surroundings.note("dropped a connection from \(peer): \(error)")
         }
-        self.receiver?.lose(error.map { "\($0)" } ?? "it was closed there")
+        self.receiver?.lose(error.map { "\($0)" } ?? "the peer closed it")
         self.receiver = nil
     }
 }

@@ -105,8 +105,8 @@ final class SocketThreads: Sendable {
         }
         guard isTaken else {
             socket.close()
-            let detail = "there are \(Self.limit) connections, or the job ends"
-            return fail(EnvironmentError("take a connection", reason: .other(code: 0), detail: detail))
+            let detail = "the limit of \(Self.limit) connections has been reached, or the job is ending"
+            return fail(EnvironmentError("accept a connection", reason: .other(code: 0), detail: detail))
         }
         if isServer { socket.waitsForInput(Self.firstMilliseconds) }
         do {

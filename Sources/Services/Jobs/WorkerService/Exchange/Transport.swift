@@ -158,7 +158,7 @@ final class Transport: Sendable {
         return channel.eventLoop.makeCompletedFuture {
             let handler = SocketHandOver { socket in
                 guard let socket else {
-                    return fail(EnvironmentError.system("take a connection over from the transport", code: EMFILE))
+                    return fail(EnvironmentError.system("take over a connection from the transport", code: EMFILE))
                 }
                 sockets.add(socket, isServer: isServer, makeEnd: makeEnd, fail: fail)
             }
@@ -201,7 +201,7 @@ private final class SocketHandOver: ChannelInboundHandler {
         let copy = try? context.pipeline.syncOperations.withUnsafeTransportIfAvailable(of: NIOBSDSocket.Handle.self) {
             fcntl($0, F_DUPFD_CLOEXEC, 0)
         }
-        let peer = context.remoteAddress.map { "\($0)" } ?? "somebody"
+        let peer = context.remoteAddress.map { "\($0)" } ?? "an unknown peer"
         self.take(copy.flatMap { $0 < 0 ? nil : StreamSocket(adopting: $0, peer: peer) })
         // This closes only the channel's descriptor. The connection stays open through the duplicate.
         context.close(promise: nil)

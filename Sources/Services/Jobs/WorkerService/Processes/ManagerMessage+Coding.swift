@@ -196,7 +196,7 @@ extension ExchangePlan {
         )
         let known = Set(self.addresses.map(\.place))
         guard self.consumers.values.allSatisfy({ known.contains($0) }) else {
-            throw .invalid("the place of a subtask", offset: reader.position)
+            throw .invalid("the worker index of a subtask", offset: reader.position)
         }
     }
 }

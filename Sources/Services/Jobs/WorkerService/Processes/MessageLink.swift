@@ -116,7 +116,7 @@ final class MessageAssembler: ChannelInboundHandler {
         }
         self.silentBeats += 1
         guard self.silentBeats > Self.silenceLimit, self.reason == nil else { return }
-        self.reason = "it said nothing for \(Self.silenceLimit) s"
+        self.reason = "the peer sent nothing for \(Self.silenceLimit) s"
         channel.close(promise: nil)
     }
 
@@ -130,7 +130,7 @@ final class MessageAssembler: ChannelInboundHandler {
                 if !message.isEmpty { try self.receiver.take(message) }
             }
         } catch {
-            self.reason = "what came can't be understood: \(error)"
+            self.reason = "an invalid message was received: \(error)"
             context.close(promise: nil)
         }
         self.waiting.discardReadBytes()
@@ -154,7 +154,7 @@ final class MessageAssembler: ChannelInboundHandler {
 
     func channelInactive(context: ChannelHandlerContext) {
         self.beats?.cancel()
-        self.receiver.close(self.reason ?? "the other side closed it")
+        self.receiver.close(self.reason ?? "the peer closed it")
         context.fireChannelInactive()
     }
 }

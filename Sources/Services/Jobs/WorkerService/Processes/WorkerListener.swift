@@ -106,7 +106,7 @@ package final class WorkerListener: Sendable {
 
     private func close(_ connection: WorkerConnection, _ reason: String) {
         guard let worker = connection.worker else {
-            return self.events.note("dropped a connection that isn't a worker's: \(reason)")
+            return self.events.note("dropped a connection that is not from a worker: \(reason)")
         }
         _ = self.members.withLock { $0.removeValue(forKey: worker) }
         self.events.lose(worker, reason)

@@ -135,7 +135,7 @@ extension BatchCoordinator.Input {
         case .subtaskCancelled(let attempt): Self.write(.cancelled, attempt, to: &writer)
         case .splitsEnumerated, .preparationFailed, .sinksPrepared, .outputStored, .outputsFound, .outputLost,
             .workerLost, .timePassed, .cancelRequested, .sinksCommitted, .commitFailed, .sinksAborted:
-            preconditionFailure("subtasks report about themselves")
+            preconditionFailure("subtasks send only reports about their own attempts")
         }
     }
 

@@ -88,7 +88,7 @@ extension WorkerRegions {
     func take<Host: RegionHost>(_ message: ManagerMessage, by host: Host) throws(ExchangeError)
     where Host.Links == Links {
         switch message {
-        case .job, .stream: preconditionFailure("a worker's job is known, and is no stream")
+        case .job, .stream: preconditionFailure("the worker's job is already known and is not a stream")
         case .open(let plan, let attempts): try self.open(plan, attempts, by: host)
         case .begin(let number): try self.begin(number, by: host)
         case .assign(let splits, let attempt, let isWatched):

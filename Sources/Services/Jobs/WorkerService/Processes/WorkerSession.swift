@@ -133,7 +133,7 @@ package final class WorkerSession: Sendable {
         defer { self.finish() }
         let port = try self.listen()
         self.transport.connect(to: self.manager, makeEnd: { self.makeInput(port: port) }) { error in
-            self.end("can't connect to the job's manager: \(error)")
+            self.end("cannot connect to the job's manager: \(error)")
         }
         while true {
             let (end, description) = self.state.withLock { state in
@@ -149,7 +149,7 @@ package final class WorkerSession: Sendable {
     /// Closes the connection to the manager, which makes ``run(prepare:)`` return.
     package func leave() {
         let link = self.state.withLock { state in
-            if state.end == nil { state.end = "this worker was told to leave" }
+            if state.end == nil { state.end = "this worker was asked to shut down" }
             return state.link
         }
         link?.close()
@@ -214,7 +214,7 @@ package final class WorkerSession: Sendable {
                 prepared.endpoints = self.relaying(prepared)
                 found = prepared.job.graph.stages.count > 1 ? prepared.outputs.find() : []
                 self.state.withLock { [prepared] state in
-                    guard let link = state.link else { preconditionFailure("a job is told over the link") }
+                    guard let link = state.link else { preconditionFailure("a job description arrives over the link") }
                     state.regions = WorkerRegions(prepared, threadCount: prepared.threadCount, manager: link)
                 }
             case .stream(let prepared):
@@ -257,7 +257,7 @@ package final class WorkerSession: Sendable {
             piece.areDeadLetters = isForDeadLetters
             let link = self.state.withLock { $0.link }
             guard link?.sendAndWait(WorkerMessage.piece(piece).bytes) != true else { return }
-            throw ConnectorError(.external, retry: .never, "can't reach the job's manager; it may have ended")
+            throw ConnectorError(.external, retry: .never, "cannot reach the job's manager; it may have ended")
         }
     }
 

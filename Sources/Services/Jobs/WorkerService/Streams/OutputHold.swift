@@ -186,7 +186,7 @@ struct HeldRecords {
             do throws(RecordEntries.Truncated) {
                 while records.count < Self.recordsPerBlock, try self.entries?.next(into: records) ?? false {}
             } catch {
-                throw ConnectorError(.internal, retry: .never, "a result that was kept until the end is cut off")
+                throw ConnectorError(.internal, retry: .never, "a buffered result is truncated")
             }
             if records.count < Self.recordsPerBlock { self.entries = nil }
             if records.count > 0 { return true }

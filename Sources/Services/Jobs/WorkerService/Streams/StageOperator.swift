@@ -123,7 +123,7 @@ struct KeyedOperator: StageOperator, ~Copyable {
             self.isTimePending = true
             self.isIdle = isIdle
         case .clock(let now): self.output.pass(clock: now)
-        case .slice, .tables: preconditionFailure("records come to a keyed stage one by one")
+        case .slice, .tables: preconditionFailure("a keyed stage receives only individual records")
         case .mark: break
         }
     }

@@ -55,7 +55,7 @@ final class BatchReceiver: FrameReceiver {
 
     /// Fails the subtasks that are still waiting for records from the other worker.
     func lose(_ reason: String) {
-        let message = "the connection from worker \(self.peer) broke: \(reason)"
+        let message = "the connection from worker \(self.peer) was lost: \(reason)"
         for channel in self.channels.values { channel.inbox.fail(JobFailure(.transient, message: message)) }
         self.channels = [:]
     }

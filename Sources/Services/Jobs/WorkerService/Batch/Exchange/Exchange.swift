@@ -89,7 +89,7 @@ final class Exchange: ExchangeEnd {
                 to: address,
                 makeEnd: { ExchangeOutput(self, peer: place, ways: outlets, token: self.token) }
             ) { error in
-                let message = "can't connect to worker \(place) at \(address.host):\(address.port): \(error)"
+                let message = "cannot connect to worker \(place) at \(address.host):\(address.port): \(error)"
                 for outlet in outlets { outlet.fail(JobFailure(.transient, message: message)) }
             }
         }
@@ -119,7 +119,7 @@ final class Exchange: ExchangeEnd {
     func expectAll() {
         let missing = self.joined.withLock { joined in self.plan.remoteProducers.filter { !joined.contains($0) } }
         guard let place = missing.first else { return }
-        let message = "worker \(place) didn't connect to worker \(self.place) in time; check the network between them"
+        let message = "worker \(place) did not connect to worker \(self.place) in time; check the network between them"
         for inbox in self.inboxes.values { inbox.fail(JobFailure(.transient, message: message)) }
     }
 

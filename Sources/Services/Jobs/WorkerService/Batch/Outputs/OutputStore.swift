@@ -70,7 +70,7 @@ package final class OutputStore: Sendable {
         do throws(EnvironmentError) {
             try self.disk.createDirectory(self.directory)
         } catch {
-            throw SpillError(.failed, "can't store what a map makes: \(error)")
+            throw SpillError(.failed, "cannot store the map output: \(error)")
         }
         self.files.withLock { $0[id] = .some(nil) }
         let path = self.path(of: id)

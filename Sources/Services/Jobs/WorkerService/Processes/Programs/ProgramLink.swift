@@ -40,7 +40,7 @@ package final class ProgramLink: Sendable {
 
     package func connect() {
         self.transport.connect(to: self.manager, makeEnd: { self.makeInput() }) { error in
-            self.end("can't connect to the job's manager: \(error)")
+            self.end("cannot connect to the job's manager: \(error)")
         }
     }
 

@@ -48,7 +48,7 @@ package final class SteppedWorker {
         do {
             try self.regions.take(message, by: Host(worker: self, others: others))
         } catch {
-            preconditionFailure("a manager only says what can be: \(error)")
+            preconditionFailure("the manager sends only valid messages: \(error)")
         }
     }
 

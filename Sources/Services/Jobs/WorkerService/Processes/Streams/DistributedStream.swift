@@ -245,7 +245,7 @@ package final class DistributedStream: StreamExecution {
             if let problem { throw StartError(description: problem) }
             if isReached { return }
             if clock.now >= deadline, let place = self.findUnconnected() {
-                self.lose(place, "didn't connect within \(Self.connectionLimit)")
+                self.lose(place, "did not connect within \(Self.connectionLimit)")
             }
             self.wakeup.wait(milliseconds: Self.lookMilliseconds)
         }
@@ -321,12 +321,12 @@ package final class DistributedStream: StreamExecution {
         switch message {
         case .ready: self.note(.ready, of: worker.place)
         case .refused(let reason):
-            self.events.fail(JobFailure(.permanent, message: "worker \(worker.place) can't run the stream: \(reason)"))
-            self.lose(worker.place, "can't run the stream: \(reason)")
+            self.events.fail(JobFailure(.permanent, message: "worker \(worker.place) cannot run the stream: \(reason)"))
+            self.lose(worker.place, "cannot run the stream: \(reason)")
         case .note(let text): self.events.note("worker \(worker.place): \(text)")
         case .stream(let news): self.receive(news, from: worker.place)
         case .join, .opened, .report, .stored, .lost, .reading, .output, .piece, .figures:
-            self.lose(worker.place, "reported what can't be")
+            self.lose(worker.place, "sent an unexpected message")
         }
     }
 

@@ -54,7 +54,7 @@ final class ManagerQuestions: Sendable {
     }
 
     private static var silence: ConnectorError {
-        ConnectorError(.external, retry: .never, "can't reach the stream's manager; it may have ended")
+        ConnectorError(.external, retry: .never, "cannot reach the stream's manager; it may have ended")
     }
 
     func take(_ answer: StreamAnswer, to number: UInt64) {
@@ -89,14 +89,14 @@ struct ManagerDisk: ReadOnlyDisk {
     func list(_ directory: String) throws(EnvironmentError) -> [String] { throw self.refusal("list '\(directory)'") }
 
     func refusal(_ attempt: String) -> EnvironmentError {
-        let reason = "a worker only reads files of the stream's manager"
+        let reason = "a worker has read-only access to the files of the stream's manager"
         return EnvironmentError(attempt, reason: .notPermitted, detail: reason)
     }
 
-    fileprivate static let wrongAnswer = "the stream's manager answered something else"
+    fileprivate static let wrongAnswer = "the stream's manager sent an unexpected reply"
 
     fileprivate static func failure(_ attempt: String, _ detail: String) -> EnvironmentError {
-        EnvironmentError("\(attempt) of the stream's manager", reason: .other(code: 0), detail: detail)
+        EnvironmentError("\(attempt) on the stream's manager", reason: .other(code: 0), detail: detail)
     }
 
     fileprivate func ask(_ question: StreamQuestion, _ attempt: String) throws(EnvironmentError) -> StreamAnswer {

@@ -99,7 +99,7 @@ final class MemberServer: Sendable {
             ConnectorError(
                 .internal,
                 retry: .never,
-                "a worker asked for what there isn't; run the same weir everywhere"
+                "a worker requested a resource that does not exist; run the same version of weir on all nodes"
             )
         }
 

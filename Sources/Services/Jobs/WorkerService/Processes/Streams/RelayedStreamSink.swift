@@ -96,7 +96,7 @@ private final class RelayedStreamWriter: StreamWriter {
     }
 
     private static var confusion: ConnectorError {
-        ConnectorError(.internal, retry: .never, "the stream's manager answered something else")
+        ConnectorError(.internal, retry: .never, "the stream's manager sent an unexpected reply")
     }
 
     func close() {

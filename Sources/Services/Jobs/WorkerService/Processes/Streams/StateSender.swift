@@ -79,7 +79,7 @@ final class StateSender: Sendable {
     private func perform(_ request: StateRequest) {
         let pieces = self.state.withLock { $0.frozen[request.checkpoint]?[request.subtask]?.pieces }
         guard let pieces, pieces.indices.contains(request.piece), let content = pieces[request.piece].content else {
-            return self.send(.stateEnd(request.number, problem: "a worker doesn't have the state that was asked for"))
+            return self.send(.stateEnd(request.number, problem: "the worker does not have the requested state"))
         }
         do {
             try content.encode { chunk in

@@ -169,7 +169,7 @@ final class StreamMember: Sendable {
             try worker?.start(self.prepared.tables)
         } catch {
             // Report the failure here, because no thread exists that could do so.
-            let failure = JobFailure(.permanent, message: "a worker can't begin: \(error)")
+            let failure = JobFailure(.permanent, message: "a worker cannot start: \(error)")
             for subtask in self.prepared.stream.subtasks(subtasks) { self.send(.failed(subtask, failure)) }
         }
     }
@@ -227,8 +227,9 @@ enum StreamOrderError: Error, CustomStringConvertible {
 
     var description: String {
         switch self {
-        case .otherStream: "the stream of the manager isn't that of this worker; run the same weir everywhere"
-        case .unknownSubtask: "a message came for a subtask that runs elsewhere"
+        case .otherStream:
+            "the manager's stream does not match this worker's; run the same version of weir on all nodes"
+        case .unknownSubtask: "received a message for a subtask that runs on another worker"
         }
     }
 }

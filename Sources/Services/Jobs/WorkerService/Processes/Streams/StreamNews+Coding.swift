@@ -66,7 +66,7 @@ extension StreamNews {
             )
         case .ask: self = .ask(try reader.read(), try StreamQuestion(from: &reader))
         case .lost: self = .lost(try reader.readText())
-        case nil: throw .invalid("the kind of news", offset: reader.position)
+        case nil: throw .invalid("the kind of event", offset: reader.position)
         }
     }
 }
@@ -260,7 +260,7 @@ extension StreamQuestion {
         case .flush: self = .flush(try reader.readCount())
         case .endEpoch: self = .endEpoch(try reader.readCount(), try reader.read())
         case .close: self = .close(try reader.readCount())
-        case nil: throw .invalid("the kind of question", offset: reader.position)
+        case nil: throw .invalid("the kind of request", offset: reader.position)
         }
     }
 }

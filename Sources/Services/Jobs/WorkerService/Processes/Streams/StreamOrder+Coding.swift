@@ -75,7 +75,7 @@ extension StreamOrder {
         case .answer: self = .answer(try reader.read(), try StreamAnswer(from: &reader))
         case .wake: self = .wake(writer: try reader.readCount())
         case .cancel: self = .cancel
-        case nil: throw .invalid("the kind of order", offset: reader.position)
+        case nil: throw .invalid("the kind of command", offset: reader.position)
         }
     }
 }
@@ -111,7 +111,7 @@ extension StreamOpening {
         }
         let place = try reader.readCount()
         guard counts.indices.contains(place), counts.allSatisfy({ $0 > 0 }) else {
-            throw .invalid("a place", offset: reader.position)
+            throw .invalid("a worker index", offset: reader.position)
         }
         self.init(share: StreamShare(counts: counts, place: place))
         self.state = try reader.readOptional { reader throws(MessageError) in
@@ -235,7 +235,7 @@ extension StreamAnswer {
                 throw .invalid("the domain of a failure", offset: reader.position)
             }
             self = .failure(SentFailure(domain, try reader.readText()))
-        case nil: throw .invalid("the kind of answer", offset: reader.position)
+        case nil: throw .invalid("the kind of reply", offset: reader.position)
         }
     }
 }

@@ -13,7 +13,7 @@ extension ExchangeSender {
         case .timed(let batch): rows = SentRows(batch: batch)
         case .watermark(let time), .tick(let time), .barrier(let time): frame.time = time
         case .idle, .end: break
-        case .tables: preconditionFailure("tables stay in their process")
+        case .tables: preconditionFailure("tables are never sent to another process")
         }
         self.send(frame, rows)
     }

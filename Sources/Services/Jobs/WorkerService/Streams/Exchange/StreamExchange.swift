@@ -42,7 +42,7 @@ final class StreamExchange: ExchangeEnd {
                     ExchangeOutput(self, peer: address.place, ways: ways[address.place] ?? [], token: self.token)
                 }
             ) { error in
-                self.onLoss("can't connect to worker \(address.place) at \(address.host):\(address.port): \(error)")
+                self.onLoss("cannot connect to worker \(address.place) at \(address.host):\(address.port): \(error)")
             }
         }
     }
@@ -63,7 +63,7 @@ final class StreamExchange: ExchangeEnd {
     }
 
     func lose(_ peer: Int, _ reason: String) {
-        self.onLoss("the connection between workers \(self.place) and \(peer) broke: \(reason)")
+        self.onLoss("the connection between workers \(self.place) and \(peer) was lost: \(reason)")
     }
 
     func close() { self.connections.close() }

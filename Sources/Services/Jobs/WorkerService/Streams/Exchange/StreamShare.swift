@@ -9,7 +9,7 @@ package struct StreamShare: Hashable, Sendable {
     package let place: Int
 
     package init(counts: [Int], place: Int) {
-        precondition(counts.indices.contains(place), "a process has a place among those of its stream")
+        precondition(counts.indices.contains(place), "the process index must be within the stream's processes")
         self.counts = counts
         self.place = place
     }
