@@ -6,7 +6,7 @@ extension BatchCoordinator {
         let places = Set(self.readers.map { self.placement.place(of: self.subtasks[$0].current) })
         guard splits.allSatisfy({ $0.places?.isDisjoint(with: places) != true }) else {
             return self.failPreparation(
-                JobFailure(.permanent, message: "some of the input is where nobody reads"),
+                JobFailure(.permanent, message: "part of the input is on nodes where the job has no reader"),
                 &effects
             )
         }
@@ -46,7 +46,7 @@ extension BatchCoordinator {
         }
     }
 
-    /// Takes the step that the ends of attempts have made possible.
+    /// Performs the state transition that ended attempts have made possible.
     mutating func advance(_ effects: inout [Effect]) {
         switch self.state {
         case .running:
@@ -74,20 +74,20 @@ extension BatchCoordinator {
         case .created:
             self.change(to: .cancelled, &effects)
         case .planned:
-            // The sinks are being prepared: they are aborted once that is over.
+            // The sinks are being prepared, and are aborted once that has finished.
             self.change(to: .cancelling, &effects)
         case .running, .restarting:
             self.change(to: .cancelling, &effects)
             self.cancelSubtasks(&effects)
             self.advance(&effects)
         case .finishing, .finished, .failing, .failed, .cancelling, .cancelled:
-            // A commit that has begun is carried through, and what ends already ends only once.
+            // A commit that has started runs to completion, and a job that is already ending needs no cancellation.
             return
         }
     }
 
     mutating func endCommit(_ failure: JobFailure?, _ effects: inout [Effect]) {
-        precondition(self.state == .finishing, "a commit ends when one was asked for")
+        precondition(self.state == .finishing, "a commit completes only after it was requested")
         guard let failure else { return self.change(to: .finished, &effects) }
         self.failure = failure
         effects.append(.failed(failure))
@@ -106,12 +106,12 @@ extension BatchCoordinator {
         case .failing: self.change(to: .failed, &effects)
         case .cancelling: self.change(to: .cancelled, &effects)
         case .created, .planned, .running, .restarting, .finishing, .finished, .failed, .cancelled:
-            preconditionFailure("an abort ends when one was asked for")
+            preconditionFailure("an abort completes only after it was requested")
         }
     }
 
     mutating func change(to state: JobState, _ effects: inout [Effect]) {
-        precondition(!self.state.isTerminal, "nothing follows \(self.state)")
+        precondition(!self.state.isTerminal, "the state \(self.state) is final")
         self.state = state
         effects.append(.stateChanged(state))
     }

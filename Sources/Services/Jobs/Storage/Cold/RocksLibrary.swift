@@ -1,9 +1,9 @@
 internal import CRocksdb
 internal import Engine
 
-/// The functions of RocksDB.
+/// The dynamically loaded functions of RocksDB.
 ///
-/// The library is loaded when states first go to disk: what linking it costs every run is in
+/// The library is loaded when state is first moved to disk. For the cost that linking it would add to every run, see
 /// `docs/decisions/0013-user-state-goes-to-rocksdb.md`.
 // SAFETY: pointers to functions that are loaded once and never unloaded; they may be called from any thread.
 @safe
@@ -15,24 +15,24 @@ struct RocksLibrary: @unchecked Sendable {
         defer { unsafe functions.deallocate() }
         var problem: UnsafePointer<CChar>?
         guard unsafe weir_rocksdb_load(functions, &problem) == 1 else {
-            let reason = unsafe problem.map { unsafe String(cString: $0) } ?? "it isn't there"
+            let reason = unsafe problem.map { unsafe String(cString: $0) } ?? "the library was not found"
             throw SpillError(
                 .failed,
-                "can't put the states of keys on disk: RocksDB can't be loaded: \(reason); install its package (Debian 12: "
-                    + "librocksdb7.8, Debian 13: librocksdb9.10, Ubuntu 24.04: librocksdb8.9, elsewhere: rocksdb), or give the "
-                    + "stream more --memory"
+                "cannot move keyed state to disk: RocksDB cannot be loaded: \(reason); install its package (Debian 12: "
+                    + "librocksdb7.8, Debian 13: librocksdb9.10, Ubuntu 24.04: librocksdb8.9, elsewhere: rocksdb), or "
+                    + "give the stream more --memory"
             )
         }
         return unsafe RocksLibrary(functions: functions.pointee)
     }
 }
 
-/// What RocksDB reports, as other errors of spilling are: what was attempted, what happened and what to do.
+/// A converter from RocksDB errors to spill errors, which state what was attempted, what happened and what to do.
 struct RocksFailure {
     let attempt: String
     let path: String
 
-    /// Calls a function of the library that may fail.
+    /// Calls a library function and throws the error that it reports.
     func check<Result>(
         _ library: RocksLibrary,
         _ body: (UnsafeMutablePointer<UnsafeMutablePointer<CChar>?>) -> Result
@@ -45,15 +45,15 @@ struct RocksFailure {
     }
 
     func error(_ message: String) -> SpillError {
-        // The kinds of RocksDB's `Status`, as it writes them.
+        // Match the text forms of RocksDB's `Status` codes.
         let (reason, advice): (SpillError.Reason, String) =
             if message.contains("No space left") || message.hasPrefix("IO error: No space") {
                 (.noSpace, "free some space there, choose another disk with TMPDIR, or give the stream more --memory")
             } else if message.hasPrefix("Corruption") {
                 (.corrupt, "check the disk, and run the job again")
             } else {
-                (.failed, "check the path and the machine's log, or choose another directory with TMPDIR")
+                (.failed, "check the path and the system log, or choose another directory with TMPDIR")
             }
-        return SpillError(reason, "can't \(self.attempt) the states of keys in '\(self.path)': \(message); \(advice)")
+        return SpillError(reason, "cannot \(self.attempt) the keyed state in '\(self.path)': \(message); \(advice)")
     }
 }

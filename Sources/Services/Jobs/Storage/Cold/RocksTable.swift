@@ -2,16 +2,16 @@ internal import CRocksdb
 internal import Engine
 internal import Environment
 
-/// A database of RocksDB.
+/// A RocksDB database.
 ///
-/// Isolation: see ``ColdTable``; the library's own calls may be made from any thread.
-// SAFETY: what isn't constant belongs to the thread that uses the table; the rest are handles that the library guards.
+/// Isolation: see ``ColdTable``. The library itself may be called from any thread.
+// SAFETY: mutable state belongs to the thread that uses the table; the rest are handles that the library synchronises.
 @safe
 final class RocksTable: ColdTable, @unchecked Sendable {
     fileprivate let library: RocksLibrary
     fileprivate let handle: OpaquePointer
 
-    /// Removed when the database is closed.
+    /// The database directory, which is removed when the database is closed.
     private let place: any ScratchDirectory
     private let batch: OpaquePointer
     private let writeOptions: OpaquePointer
@@ -26,7 +26,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
             unsafe functions.options_destroy(options)
             unsafe functions.options_destroy(base)
         }
-        let opening = RocksFailure(attempt: "make a database for", path: place.path)
+        let opening = RocksFailure(attempt: "create a database for", path: place.path)
         try unsafe opening.check(library) { problem in
             unsafe functions.get_options_from_string(
                 base,
@@ -41,7 +41,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
         guard let handle = unsafe handle, let batch = unsafe functions.writebatch_create(),
             let writeOptions = unsafe functions.writeoptions_create(),
             let readOptions = unsafe functions.readoptions_create()
-        else { throw opening.error("memory is exhausted") }
+        else { throw opening.error("out of memory") }
         unsafe functions.writeoptions_disable_WAL(writeOptions, 1)
         self.library = library
         self.place = place
@@ -56,7 +56,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
         unsafe functions.writebatch_destroy(self.batch)
         unsafe functions.writeoptions_destroy(self.writeOptions)
         unsafe functions.readoptions_destroy(self.readOptions)
-        // Compactions that are under way would be waited for.
+        // Otherwise closing would wait for running compactions.
         unsafe functions.cancel_all_background_work(self.handle, 1)
         unsafe functions.close(self.handle)
     }
@@ -111,7 +111,7 @@ final class RocksTable: ColdTable, @unchecked Sendable {
 
     func makeSnapshot() throws(SpillError) -> any ColdSnapshot {
         guard let snapshot = unsafe self.library.functions.create_snapshot(self.handle) else {
-            throw self.failure("freeze").error("the database can't make a snapshot")
+            throw self.failure("freeze").error("the database cannot create a snapshot")
         }
         return unsafe RocksSnapshot(self, snapshot)
     }
@@ -129,8 +129,8 @@ final class RocksTable: ColdTable, @unchecked Sendable {
     }
 }
 
-/// A database as it was once; keeps it open.
-// SAFETY: a handle that the library guards.
+/// A point-in-time snapshot of a database, which keeps the database open.
+// SAFETY: the library synchronises access to the handle.
 @safe
 final class RocksSnapshot: ColdSnapshot, @unchecked Sendable {
     private let table: RocksTable
@@ -150,7 +150,7 @@ final class RocksSnapshot: ColdSnapshot, @unchecked Sendable {
     }
 }
 
-/// Reads a range of a database, or of a snapshot of it.
+/// A cursor over a key range of a database or snapshot.
 @safe
 final class RocksCursor: ColdCursor {
     private let table: RocksTable
@@ -158,13 +158,13 @@ final class RocksCursor: ColdCursor {
     private let options: OpaquePointer
     private let iterator: OpaquePointer
 
-    /// The end of the range, which the library refers to.
+    /// The upper bound of the range, to which the library keeps a pointer.
     private let end: UnsafeMutableBufferPointer<CChar>
     private(set) var isAtEnd = false
     private(set) var key: Bytes
     private(set) var value: Bytes
 
-    /// What is read at once where much is read.
+    /// The read-ahead size for long scans.
     private static let readAheadBytes = 512 << 10
 
     init(_ table: RocksTable, _ snapshot: RocksSnapshot?, _ range: ColdRange) throws(SpillError) {
@@ -173,7 +173,7 @@ final class RocksCursor: ColdCursor {
         _ = unsafe end.initialize(from: range.end.map { CChar(bitPattern: $0) })
         guard let options = unsafe functions.readoptions_create() else {
             unsafe end.deallocate()
-            throw table.failure("read").error("memory is exhausted")
+            throw table.failure("read").error("out of memory")
         }
         unsafe functions.readoptions_set_iterate_upper_bound(options, end.baseAddress, end.count)
         if let snapshot {
@@ -184,7 +184,7 @@ final class RocksCursor: ColdCursor {
         guard let iterator = unsafe functions.create_iterator(table.handle, options) else {
             unsafe functions.readoptions_destroy(options)
             unsafe end.deallocate()
-            throw table.failure("read").error("memory is exhausted")
+            throw table.failure("read").error("out of memory")
         }
         self.table = table
         self.snapshot = snapshot
@@ -227,7 +227,7 @@ final class RocksCursor: ColdCursor {
 }
 
 extension Bytes {
-    /// The bytes as C calls them.
+    /// The bytes as a C character pointer.
     fileprivate var characters: UnsafePointer<CChar> {
         unsafe UnsafeRawPointer(self.start).assumingMemoryBound(to: CChar.self)
     }
@@ -236,7 +236,7 @@ extension Bytes {
         unsafe self.init(start: UnsafeRawPointer(characters).assumingMemoryBound(to: UInt8.self), count: count)
     }
 
-    /// No bytes, at an address that is never read.
+    /// An empty value, at an address that is never read.
     fileprivate static var nothing: Bytes {
         unsafe Bytes(start: UnsafePointer(bitPattern: 16).unsafelyUnwrapped, count: 0)
     }

@@ -3,15 +3,15 @@ package import Engine
 package import Environment
 package import WireFormat
 
-/// What a map made for the subtasks behind a shuffle, one channel for each of them.
+/// A file with the output of a map, with one channel for each downstream subtask.
 ///
 /// | bytes | part                                                                                    |
 /// | ----: | --------------------------------------------------------------------------------------- |
-/// |     – | the rows of each batch: as they are, or as a zstd frame with its own checksum           |
-/// |     – | the index: the label, then channel, form, counts, place and CRC-32 of each              |
+/// |     – | the rows of each batch, uncompressed or as a zstd frame with its own checksum           |
+/// |     – | the index: the label, then the channel, form, counts, offset and CRC-32 of each batch   |
 /// |    24 | the trailer: magic "WSHUFFL1", the length of the index, its CRC-32, and four zero bytes |
 ///
-/// Numbers are little-endian. The index is written last: a file without its end is none.
+/// Numbers are little-endian. The index is written last, so a file without a trailer is invalid.
 package struct ShuffleFile: Sendable {
     /// The rows of one batch.
     package struct Block: Hashable, Sendable {
@@ -22,11 +22,11 @@ package struct ShuffleFile: Sendable {
         let offset: Int64
         let storedBytes: Int
 
-        /// Of rows that are stored as they are; nil where they are compressed.
+        /// The checksum of uncompressed rows, or nil if the rows are compressed.
         let checksum: UInt32?
     }
 
-    /// What whoever wrote the file says about it.
+    /// The label that the writer attached to the file.
     package let label: [UInt8]
     private let path: String
     private let disk: any Disk
@@ -35,9 +35,9 @@ package struct ShuffleFile: Sendable {
     private static let magic = UInt64(0x314C_4646_5548_5357)
     private static let trailerBytes = 24
 
-    /// Reads what is where.
+    /// Reads the index of a file.
     ///
-    /// - Throws: `.corrupt` where that isn't what was written.
+    /// Throws `.corrupt` if the index is invalid.
     package init(disk: any Disk, path: String) throws(SpillError) {
         self.disk = disk
         self.path = path
@@ -54,11 +54,11 @@ package struct ShuffleFile: Sendable {
             try reader.end()
             self.blocks = Dictionary(grouping: blocks, by: \.channel)
         } catch {
-            throw SpillError(.corrupt, "'\(path)' isn't what a map has stored: \(error)")
+            throw SpillError(.corrupt, "'\(path)' is not a valid shuffle file: \(error)")
         }
     }
 
-    /// Empty where the file doesn't end as it should.
+    /// Returns the index, or an empty array if the trailer or checksum is invalid.
     private static func readIndex(of file: any DiskFile) throws(EnvironmentError) -> [UInt8] {
         let size = try file.size
         var trailer = MessageReader(try self.read(self.trailerBytes, of: file, at: size - Int64(self.trailerBytes)))
@@ -103,7 +103,7 @@ package struct ShuffleFile: Sendable {
         return writer.bytes
     }
 
-    /// What there is for a channel, in the order in which it was written.
+    /// Returns the blocks of a channel in the order in which they were written.
     package func blocks(of channel: Int) -> [Block] { self.blocks[channel] ?? [] }
 
     package func open() throws(SpillError) -> any DiskFile {
@@ -143,7 +143,7 @@ extension ShuffleFile.Block {
     }
 }
 
-/// Reads batches of shuffle files back, on one thread.
+/// A single-threaded reader for the batches in shuffle files.
 @safe
 package final class ShuffleFileReader {
     private var decompressor: ZstdBlockDecompressor
@@ -153,7 +153,7 @@ package final class ShuffleFileReader {
         do throws(CompressionError) {
             self.decompressor = try ZstdBlockDecompressor()
         } catch {
-            throw SpillError(.failed, "can't read back what a map made: \(error)")
+            throw SpillError(.failed, "cannot read the stored map output: \(error)")
         }
     }
 
@@ -163,7 +163,7 @@ package final class ShuffleFileReader {
 
     /// Reads one batch of an open file.
     ///
-    /// - Throws: `.corrupt` where it isn't what was written.
+    /// Throws `.corrupt` if the batch is damaged.
     package func read(_ block: ShuffleFile.Block, of file: any DiskFile) throws(SpillError) -> RecordBatch {
         let batch = RecordBatch(form: block.form, capacity: max(block.contentBytes, RecordBatch.headerBytes))
         let content = unsafe UnsafeMutableRawBufferPointer(start: batch.base, count: block.contentBytes)
@@ -171,7 +171,7 @@ package final class ShuffleFileReader {
             if let checksum = block.checksum {
                 try unsafe self.fill(content, with: block, of: file)
                 guard unsafe CRC32.checksum(UnsafeRawBufferPointer(content)) == checksum else {
-                    throw self.damage(of: block, file, "its checksum is another")
+                    throw self.damage(of: block, file, "its checksum does not match")
                 }
             } else {
                 try unsafe self.decompress(block, of: file, into: content)
@@ -212,6 +212,6 @@ package final class ShuffleFileReader {
     }
 
     private func damage(of block: ShuffleFile.Block, _ file: any DiskFile, _ detail: String) -> SpillError {
-        SpillError(.corrupt, "what a map stored in '\(file.path)' is damaged at byte \(block.offset) (\(detail))")
+        SpillError(.corrupt, "the map output in '\(file.path)' is damaged at byte \(block.offset) (\(detail))")
     }
 }

@@ -66,13 +66,13 @@ extension StreamNews {
             )
         case .ask: self = .ask(try reader.read(), try StreamQuestion(from: &reader))
         case .lost: self = .lost(try reader.readText())
-        case nil: throw .invalid("the kind of news", offset: reader.position)
+        case nil: throw .invalid("the kind of event", offset: reader.position)
         }
     }
 }
 
 extension StreamSubtaskID {
-    /// Stages of any stream.
+    /// The maximum number of stages in a stream.
     private static let stageLimit = 65_536
 
     func write(to writer: inout MessageWriter) {
@@ -203,7 +203,7 @@ extension StreamQuestion {
         case read, makeWriter, write, flush, endEpoch, close
     }
 
-    /// Bytes that are read at a time.
+    /// The maximum number of bytes in one read request.
     static let readLimit = 1 << 20
 
     fileprivate func write(to writer: inout MessageWriter) {
@@ -260,7 +260,7 @@ extension StreamQuestion {
         case .flush: self = .flush(try reader.readCount())
         case .endEpoch: self = .endEpoch(try reader.readCount(), try reader.read())
         case .close: self = .close(try reader.readCount())
-        case nil: throw .invalid("the kind of question", offset: reader.position)
+        case nil: throw .invalid("the kind of request", offset: reader.position)
         }
     }
 }

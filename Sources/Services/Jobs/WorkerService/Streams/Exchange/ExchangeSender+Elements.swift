@@ -2,7 +2,7 @@ internal import Engine
 internal import WireFormat
 
 extension ExchangeSender {
-    /// Sends an element of a stream, which is the sender's from now on.
+    /// Sends an element of a stream and takes ownership of it.
     func send(_ element: StreamElement, on channel: Int) {
         var frame = self.frame(element.frameKind, channel: channel, payloadBytes: element.byteCount)
         var rows: SentRows?
@@ -13,7 +13,7 @@ extension ExchangeSender {
         case .timed(let batch): rows = SentRows(batch: batch)
         case .watermark(let time), .tick(let time), .barrier(let time): frame.time = time
         case .idle, .end: break
-        case .tables: preconditionFailure("tables stay in their process")
+        case .tables: preconditionFailure("tables are never sent to another process")
         }
         self.send(frame, rows)
     }
