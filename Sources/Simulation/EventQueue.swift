@@ -1,6 +1,8 @@
-/// What is going to happen, in the order of virtual time; what happens at the same time, in the order it was planned.
+/// A queue of future events, ordered by virtual time.
 ///
-/// Times are microseconds since the beginning of the simulation.
+/// Events with the same time keep the order in which they were scheduled.
+///
+/// Times are microseconds since the start of the simulation.
 package struct EventQueue<Event> {
     private struct Key {
         let time: Int64
@@ -12,13 +14,13 @@ package struct EventQueue<Event> {
         }
     }
 
-    /// A binary heap of small keys: the events themselves stay where they are.
+    /// A binary heap of small keys, so that the events themselves are never moved.
     private var heap: [Key] = []
     private var slots: [Event?] = []
     private var freeSlots: [Int] = []
     private var sequence: UInt64 = 0
 
-    /// The time of the event that was taken last.
+    /// The time of the most recently removed event.
     package private(set) var now: Int64 = 0
 
     package init() {}
@@ -26,7 +28,9 @@ package struct EventQueue<Event> {
     package var isEmpty: Bool { self.heap.isEmpty }
     package var nextTime: Int64? { self.heap.first?.time }
 
-    /// Plans an event; one of the past happens now.
+    /// Schedules an event.
+    ///
+    /// An event in the past is scheduled for the current time.
     package mutating func schedule(_ event: Event, at time: Int64) {
         let slot: Int
         if let free = self.freeSlots.popLast() {
@@ -41,7 +45,7 @@ package struct EventQueue<Event> {
         self.siftUp(self.heap.count - 1)
     }
 
-    /// Takes the next event and moves the clock to it.
+    /// Removes the next event and advances the clock to its time.
     package mutating func next() -> Event? {
         guard let first = self.heap.first else { return nil }
         let last = self.heap.removeLast()

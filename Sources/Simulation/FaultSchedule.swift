@@ -1,49 +1,55 @@
-/// Something that goes wrong, or right again.
+/// A fault that the simulation injects, or the repair of one.
 ///
-/// Times are milliseconds; nodes are numbers from 0.
+/// Times are milliseconds, and nodes are numbered from 0.
 package enum Fault: Hashable, Sendable {
-    /// Whom a fault hits.
+    /// The node that a fault affects.
     package enum Target: Hashable, Sendable {
         case node(Int)
-        /// Whoever leads then; nobody if nobody does.
+        /// The leader at the time of the fault.
+        ///
+        /// If there is no leader, the fault has no effect.
         case leader
     }
 
     case crash(Target, downTime: Int)
     case crashAll(downTime: Int)
-    /// The process stops and goes on as if nothing had happened.
+    /// The process is suspended and later resumes, unaware of the pause.
     case pause(Target, time: Int)
-    /// The disk is lost; the node comes back as somebody else.
+    /// The disk is lost, and the node returns with a new identity.
     case wipe(Target, downTime: Int)
-    /// The nodes of the set and the others don't hear each other.
+    /// The nodes in the set are partitioned from the other nodes.
     case split(NodeSet)
-    /// What the nodes of the set send doesn't come, but they hear the others.
+    /// The messages that the nodes in the set send to other nodes are lost, but they still receive messages.
     case mute(NodeSet)
     case isolate(Target)
-    /// The leader and the nodes of the set don't hear the others, nor are they heard.
+    /// The leader and the nodes in the set are partitioned from the other nodes.
     case splitLeader(with: NodeSet)
-    /// The two sides don't hear each other, but both hear and are heard by the node between them.
+    /// The two sides are partitioned from each other, but both can communicate with the node between them.
     case bridge(NodeSet, between: Int)
-    /// Every node hears only the one before and the one behind it.
+    /// Every node can communicate only with its two neighbours.
     case ring
     case healNetwork
-    /// What one node sends to another waits, and then comes at once.
+    /// The messages from one node to another are delayed and then delivered in a burst.
     case clog(from: Int, to: Int, time: Int)
     /// Syncs take five times as long.
     case slowDisk(Target, time: Int)
-    /// No sync ends: the disk is full, or hangs.
+    /// No sync completes, as if the disk were full or hung.
     case stallDisk(Target, time: Int)
-    /// The next sync fails, and the process with it.
+    /// The next sync fails, which terminates the process.
     case failDisk(Target)
-    /// What is stored can't be read for a while: a process that needs it ends, and none starts.
+    /// Disk reads fail for a while.
+    ///
+    /// A process that needs to read terminates, and no process can start.
     case failReads(Target, time: Int)
-    /// A bit of a stored entry flips; it is found at the next start.
+    /// A bit of a stored entry flips.
+    ///
+    /// The corruption is detected at the next start.
     case damageLog(Target)
     case damageSnapshot(Target)
     case jumpClock(Target, time: Int)
 }
 
-/// A set of nodes, one bit each.
+/// A set of nodes, stored as a bit mask.
 package struct NodeSet: RawRepresentable, Hashable, Sendable {
     package let rawValue: Int
 
@@ -55,10 +61,10 @@ package struct NodeSet: RawRepresentable, Hashable, Sendable {
 }
 
 package struct ScheduledFault: Hashable, Sendable {
-    /// Milliseconds from the beginning, or from an election.
+    /// The time in milliseconds since the start of the run or since an election.
     package var time: Int
 
-    /// The election from which `time` counts, from 1; nil: the beginning.
+    /// The election from which `time` is measured, numbered from 1, or nil for the start of the run.
     package var election: Int?
     package var fault: Fault
 
@@ -68,7 +74,7 @@ package struct ScheduledFault: Hashable, Sendable {
         self.fault = fault
     }
 
-    /// When it happens: `25`, or `election-3+25`.
+    /// The time as text, such as `25` or `election-3+25`.
     var timeText: String { self.election.map { "election-\($0)+\(self.time)" } ?? "\(self.time)" }
 
     init?(time text: String, fault: Fault) {
@@ -85,19 +91,20 @@ package struct ScheduledFault: Hashable, Sendable {
     }
 }
 
-/// Everything that a run depends on, as a text that replays it.
+/// All inputs of a simulation run, with a text form from which the run can be replayed.
 ///
-/// The first line is the format's name; then `seed N`, `service NAME` where it isn't that of registers, `bug NAME` for each
-/// planted one, and a line for each fault, which begins with its time: `MILLISECONDS fault …`, or `election-N+MILLISECONDS fault …`. What begins with `#` is ignored.
+/// The first line is the name of the format. It is followed by `seed N`, by `service NAME` unless the service is the
+/// register service, by `bug NAME` for each planted bug, and by one line for each fault. A fault line starts with its
+/// time: `MILLISECONDS fault …` or `election-N+MILLISECONDS fault …`. Lines that start with `#` are ignored.
 package struct FaultSchedule: Hashable, Sendable {
     package static let formatName = "weir fault schedule 1"
 
     package var seed: UInt64
 
-    /// The name of the ``SimulatedService`` that the group is.
+    /// The name of the ``SimulatedService`` that the group runs.
     package var service: String
 
-    /// Names of planted bugs.
+    /// The names of the planted bugs.
     package var bugs: [String]
     package var faults: [ScheduledFault]
 
@@ -114,7 +121,7 @@ package struct FaultSchedule: Hashable, Sendable {
     }
 }
 
-/// Why a text isn't a schedule.
+/// An error in the text of a fault schedule.
 package struct FaultScheduleError: Error, Hashable, CustomStringConvertible {
     package var line: Int
     package var reason: String
@@ -131,7 +138,7 @@ extension FaultSchedule {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// Reads what `text` wrote.
+    /// Parses the format that `text` produces.
     package init(parsing text: String) throws(FaultScheduleError) {
         var seed: UInt64?
         var service = SimulatedService.registers.name

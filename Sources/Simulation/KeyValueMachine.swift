@@ -1,4 +1,6 @@
-/// What a client asks of the replicated store; values are never 0, which stands for "absent".
+/// A client command for the replicated store.
+///
+/// Values are never 0, which means "absent".
 package struct KeyValueCommand: Hashable, Sendable {
     package enum Operation: Hashable, Sendable {
         case write(UInt32)
@@ -7,7 +9,9 @@ package struct KeyValueCommand: Hashable, Sendable {
 
     package var client: Int
 
-    /// Grows with each operation of a client: one that is tried again has the same, and takes effect once.
+    /// The sequence number of the client's operation.
+    ///
+    /// A retry has the same number, so the operation takes effect once.
     package var sequence: UInt32
     package var key: Int
     package var operation: Operation
@@ -34,7 +38,7 @@ package struct KeyValueCommand: Hashable, Sendable {
         return bytes
     }
 
-    /// Nil for bytes that no command encodes to.
+    /// Decodes a command, or returns nil if the bytes are invalid.
     package init?(_ bytes: [UInt8]) {
         guard bytes.count == 15 else { return nil }
         self.client = Int(bytes[1])
@@ -48,7 +52,7 @@ package struct KeyValueCommand: Hashable, Sendable {
     }
 }
 
-/// The replicated store: a register for each key, and what each client's last command came to.
+/// The replicated store, which holds a register for each key and the result of each client's last command.
 package struct KeyValueMachine: Hashable, Sendable {
     package struct Session: Hashable, Sendable {
         package var sequence: UInt32 = 0
@@ -63,7 +67,9 @@ package struct KeyValueMachine: Hashable, Sendable {
         self.sessions = Array(repeating: Session(), count: clientCount)
     }
 
-    /// A command that comes again changes nothing.
+    /// Applies a command.
+    ///
+    /// A duplicate command has no effect.
     package mutating func apply(_ command: KeyValueCommand) {
         guard command.sequence > self.sessions[command.client].sequence else { return }
         var isDone = true
@@ -86,7 +92,9 @@ package struct KeyValueMachine: Hashable, Sendable {
         return bytes
     }
 
-    /// Takes the state that `encoded` gave for a machine of the same size; false, and unchanged, for anything else.
+    /// Restores the `encoded` state of a machine of the same size.
+    ///
+    /// For any other input, it returns false and changes nothing.
     package mutating func restore(_ bytes: [UInt8]) -> Bool {
         guard bytes.count == 4 * self.values.count + 5 * self.sessions.count else { return false }
         for key in self.values.indices { self.values[key] = bytes.number(at: 4 * key) }

@@ -1,15 +1,15 @@
-/// How many seeds it takes until a planted bug is seen by random simulation alone.
+/// The result of searching for a planted bug by random simulation alone, including the number of seeds needed.
 package struct MutantHunt: Sendable {
-    /// That of the bug.
+    /// The name of the bug.
     package let name: String
 
-    /// Seeds that were run, the detecting one included.
+    /// The number of seeds that were run, including the one that detected the bug.
     package let seedCount: Int
 
-    /// What found it; nil where nothing did.
+    /// The run that detected the bug, or nil if none did.
     package let run: RaftSimulationResult?
 
-    /// Runs seed after seed until one violates an invariant.
+    /// Runs successive seeds until one violates an invariant.
     package static func hunt(
         _ name: String,
         in service: SimulatedService = .registers,

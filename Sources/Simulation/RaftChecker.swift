@@ -1,7 +1,7 @@
 package import CoreTypes
 package import RaftCore
 
-/// Something that must never be, and was.
+/// A violation of an invariant.
 package struct Violation: Hashable, Sendable, CustomStringConvertible {
     package enum Invariant: String, Hashable, Sendable, CaseIterable {
         case electionSafety = "election safety"
@@ -22,7 +22,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case noHalt = "no replica finds a contradiction"
     }
 
-    /// Microseconds since the beginning.
+    /// The time in microseconds since the start of the simulation.
     package var time: Int64
     package var invariant: Invariant
     package var detail: String
@@ -30,7 +30,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "at \(self.time) µs: \(self.invariant.rawValue): \(self.detail)" }
 }
 
-/// Checks after every step what holds for a group as a whole; it knows all replicas and disks.
+/// Checks the invariants of a whole group after every step, with access to all replicas and disks.
 package struct RaftChecker {
     private struct EntryRecord {
         var previousTerm: Term
@@ -40,11 +40,13 @@ package struct RaftChecker {
     private struct Committed {
         var term: Term
 
-        /// Of the leader that committed it first.
+        /// The term of the leader that first committed the entry.
         var leaderTerm: Term
     }
 
-    /// What was last seen of a replica, by the number of its node.
+    /// The last observed state of a replica.
+    ///
+    /// These states are indexed by node number.
     private struct Seen {
         var id: ReplicaID
         var term = Term.zero
@@ -55,34 +57,34 @@ package struct RaftChecker {
     private var leaders: [Term: ReplicaID] = [:]
     private var newestLeaderTerm = Term.zero
 
-    /// Every entry that ever was in a log, by index and term.
+    /// Every entry that has ever been in a log, keyed by index and term.
     private var entries: [LogPosition: EntryRecord] = [:]
 
-    /// Of index 1, 2, ….
+    /// The committed entries, starting at index 1.
     private var committed: [Committed] = []
 
-    /// Hashes of the state up to an index, as whoever saved it first had it.
+    /// The hash of the state at each index, from the first replica that saved it.
     private var states: [LogIndex: Int] = [:]
     private var seen: [Seen]
     package private(set) var membership: Membership
 
-    /// What somebody wrote and may still be committed, be it only in a message on its way.
+    /// The memberships that were written and may still be committed, even if they survive only in a message in flight.
     private var openMemberships: [(index: LogIndex, membership: Membership)] = []
     package private(set) var violation: Violation?
     package var now: Int64 = 0
 
     package init(founding: Membership, nodeCount: Int) {
-        // Committed by the first leader's first entry, and in force from the beginning.
+        // The founding membership applies from the start, and the first leader's first entry commits it.
         self.membership = founding
         self.seen = (0..<nodeCount).map { Seen(id: ReplicaID(node: UInt32($0))) }
     }
 
-    /// The committed membership, and every other that may yet decide.
+    /// The committed membership and every other membership that may still form a quorum.
     package var membershipsInUse: [Membership] { [self.membership] + self.openMemberships.map(\.membership) }
 
     package var committedIndex: LogIndex { LogIndex(rawValue: UInt64(self.committed.count)) }
 
-    /// The newest committed entry.
+    /// The position of the newest committed entry.
     package var committedPosition: LogPosition {
         LogPosition(term: self.committed.last?.term ?? .zero, index: self.committedIndex)
     }
@@ -107,9 +109,11 @@ package struct RaftChecker {
 
     // MARK: Steps
 
-    /// A process starts: with the same identity, its term is what it was or higher.
+    /// Checks a process that has started.
     ///
-    /// Commit and applied index are known again only as far as a snapshot goes.
+    /// If its identity is unchanged, its term must not have decreased.
+    ///
+    /// The commit index and applied index are recovered only up to the snapshot.
     package mutating func started(_ replica: RaftReplica) {
         let node = Int(replica.id.node)
         let term = self.seen[node].id == replica.id ? self.seen[node].term : .zero
@@ -122,7 +126,7 @@ package struct RaftChecker {
         )
     }
 
-    /// What a replica is like after a step, and what it wants to write.
+    /// Checks the state of a replica after a step.
     package mutating func stepped(_ replica: RaftReplica, _ disks: [SimulatedLogDisk], _ wiped: [ReplicaID: LogIndex]) {
         let node = Int(replica.id.node)
         let before = self.seen[node]
@@ -162,7 +166,8 @@ package struct RaftChecker {
         )
     }
 
-    /// Equal index and term mean equal entries, and equal entries before them: by induction, equal logs.
+    /// Checks that entries with the same index and term have the same payload and predecessor, which by induction makes
+    /// the logs equal.
     package mutating func writing(_ write: LogWrite, of replica: RaftReplica) {
         for entry in write.entries {
             guard let previousTerm = replica.term(at: entry.index.previous()) else { continue }
@@ -180,7 +185,7 @@ package struct RaftChecker {
         }
     }
 
-    /// Entries are applied as they were committed.
+    /// Checks that the applied entries are the ones that were committed.
     package mutating func applying(_ entries: [LogEntry], at replica: ReplicaID) {
         for entry in entries {
             let term = self.committedTerm(at: entry.index) ?? .zero
@@ -192,7 +197,7 @@ package struct RaftChecker {
         }
     }
 
-    /// A replica saves the state up to an index.
+    /// Checks that the state that a replica saves at an index matches that of the other replicas.
     package mutating func saving(_ state: [UInt8], at index: LogIndex, of replica: ReplicaID) {
         let hash = state.stableHash
         let known = self.states[index, default: hash]
@@ -210,7 +215,7 @@ package struct RaftChecker {
     ) {
         var index = before.next()
         while index <= replica.commitIndex {
-            // What an installed snapshot stands for isn't known entry by entry.
+            // The individual entries that an installed snapshot covers are unknown.
             if let term = replica.term(at: index), index > .zero { self.commit(index, term, by: replica) }
             index = index.next()
         }
@@ -246,7 +251,9 @@ package struct RaftChecker {
         }
     }
 
-    /// A leader took an answer: what it counts for this follower is durable there, unless a newer leader replaced it.
+    /// Checks a leader that has processed a response.
+    ///
+    /// The follower's match index must be durable there, unless a newer leader has replaced the entry.
     package mutating func counted(_ follower: ReplicaID, by leader: RaftReplica, _ disk: SimulatedLogDisk) {
         guard let match = leader.matchIndex(of: follower), let term = leader.term(at: match), match > .zero,
             leader.term == self.newestLeaderTerm, disk.hardState.term <= leader.term
@@ -261,7 +268,7 @@ package struct RaftChecker {
 
     // MARK: Messages
 
-    /// What leaves a replica is backed by its disk.
+    /// Checks that the state that an outgoing message reports is durable on the sender's disk.
     package mutating func sending(_ message: RaftMessage, of replica: RaftReplica, _ disk: SimulatedLogDisk) {
         let node = Int(replica.id.node)
         let hardState = disk.hardState
@@ -293,7 +300,7 @@ package struct RaftChecker {
 }
 
 extension LogEntry.Payload {
-    /// The same in every process, unlike `hashValue`.
+    /// A hash that is the same in every process, unlike `hashValue`.
     fileprivate var stableHash: Int {
         switch self {
         case .empty: return 1
@@ -309,7 +316,7 @@ extension LogEntry.Payload {
 }
 
 extension [UInt8] {
-    /// The same in every process, unlike `hashValue`.
+    /// A hash that is the same in every process, unlike `hashValue`.
     var stableHash: Int {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in self { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }

@@ -1,11 +1,11 @@
 import CoreTypes
 import RaftCore
 
-/// What a client sends to a node.
+/// A request from a client to a node.
 struct ClientRequest {
     var client: Int
 
-    /// Counts what a client sent, so that it knows which answer is of which attempt.
+    /// The number of the client's attempt, which matches a reply to its request.
     var attempt: Int
     var body: SimulatedRequest
 }
@@ -13,9 +13,11 @@ struct ClientRequest {
 struct ClientReply {
     enum Result {
         case answer([UInt8])
-        /// Not taken; the leader, if the node knows one.
+        /// The request was refused.
+        ///
+        /// The value is the leader, if the node knows it.
         case refused(ReplicaID?)
-        /// It may have been taken.
+        /// The outcome is unknown; the request may have taken effect.
         case unknown
     }
 
@@ -24,21 +26,24 @@ struct ClientReply {
     var result: Result
 }
 
-/// One client: a request at a time, tried again until it is answered or too old.
+/// A simulated client.
+///
+/// It sends one request at a time and retries it until it gets a response or times out.
 struct Client {
     let id: Int
     var target: Int
     var attempt = 0
 
-    /// Nil while it has nothing to ask.
+    /// The pending request, or nil if there is none.
     var request: SimulatedRequest?
 
-    /// When its operation began.
+    /// The time at which the current operation started.
     var beganAt: Int64 = 0
 }
 
 extension RaftCluster {
-    /// From here on clients are slow: more operations would only make the search of their order longer.
+    /// The number of operations after which clients slow down, because more would only prolong the linearizability
+    /// check.
     private static let operationLimit = 1_000
 
     func addClient(_ id: Int) {
@@ -46,9 +51,9 @@ extension RaftCluster {
         self.queue.schedule(.clientWakes(client: id, attempt: 0), at: self.clientRandom.time(upTo: 300_000))
     }
 
-    // MARK: At the client
+    // MARK: Client side
 
-    /// Time to begin an operation, to try again, or to give up waiting for an answer.
+    /// Handles a client's timer by starting an operation, retrying it, or abandoning it after its timeout.
     func wake(_ id: Int, _ attempt: Int) {
         guard self.clients[id].attempt == attempt else { return }
         let isQuiet = self.swarm.endsQuietly && self.healing?.leader != nil
@@ -56,7 +61,7 @@ extension RaftCluster {
         if self.clients[id].request == nil {
             self.begin(id)
         } else if self.queue.now > self.clients[id].beganAt + self.swarm.operationTimeout {
-            // Nobody will ever know what came of it.
+            // The outcome of the operation remains unknown.
             self.coverage.operationsOpen += 1
             self.workload.giveUp(id, at: self.queue.now)
             self.begin(id)
@@ -90,7 +95,7 @@ extension RaftCluster {
             self.clients[id].request = self.workload.take(answer, by: id, at: self.queue.now)
             guard self.clients[id].request == nil else { return self.sendAttempt(id) }
         case .refused(let leader):
-            // A hint is worth one try; it may be as old as the one it is about.
+            // Follow a leader hint only once, because it may be stale.
             let node = leader.map { Int($0.node) } ?? self.clientRandom.next(in: 0..<self.nodes.count)
             self.clients[id].target = node
             self.wakeLater(id, 1_000 + self.clientRandom.time(upTo: 20_000))
@@ -110,7 +115,7 @@ extension RaftCluster {
         self.queue.schedule(.clientWakes(client: id, attempt: self.clients[id].attempt), at: self.queue.now + delay)
     }
 
-    // MARK: At the node
+    // MARK: Node side
 
     func serve(_ request: ClientRequest, at node: Int) {
         guard self.nodes[node].replica != nil else { return }
@@ -138,7 +143,9 @@ extension RaftCluster {
         self.step(node, .propose([Proposal(id: ProposalID(rawValue: id), command: command)]))
     }
 
-    /// `now`: A clock that may be fast or slow, and never jumps.
+    /// Runs the timer of a node's service.
+    ///
+    /// `now` comes from a clock that may run fast or slow but never jumps.
     func tickService(_ node: Int, now: Int64) {
         guard let replica = self.nodes[node].replica else { return }
         if replica.role == .leader {
@@ -165,7 +172,7 @@ extension RaftCluster {
         guard let waiting = self.waiting.removeValue(forKey: id.rawValue) else { return }
         switch outcome {
         case .committed(let position):
-            // A snapshot took the place of what was applied here.
+            // The outcome is missing if a snapshot was installed instead of applying the entry.
             let answer = self.nodes[node].outcomes[position.index]
             self.answer(waiting, answer.map { .answer($0) } ?? .unknown)
         case .unknown:

@@ -1,7 +1,9 @@
 import CoreTypes
 import RaftCore
 
-/// The nemesis: it performs the schedule, but for what would be the test's own fault.
+/// Fault injection.
+///
+/// It follows the schedule, but skips faults that no correct implementation could survive.
 extension RaftCluster {
     var isHealed: Bool { self.healing != nil }
 
@@ -29,7 +31,7 @@ extension RaftCluster {
         }
     }
 
-    /// What the schedule has in store for this election.
+    /// Schedules the faults that are tied to the current election.
     func elected() {
         self.coverage.elections += 1
         for (index, fault) in self.schedule.faults.enumerated() where fault.election == self.coverage.elections {
@@ -61,7 +63,7 @@ extension RaftCluster {
         }
     }
 
-    /// Nil if there is no such node, or no leader.
+    /// Returns the node that a fault targets, or nil if there is no such node or no leader.
     private func node(_ target: Fault.Target) -> Int? {
         switch target {
         case .node(let node): self.nodes.indices.contains(node) ? node : nil
@@ -106,7 +108,7 @@ extension RaftCluster {
     }
 
     private func failReads(_ node: Int, for time: Int) {
-        // Opening a log takes several: each may be the first that fails.
+        // Opening a log takes several reads, and any of them may be the first to fail.
         self.disks[node].failReads(after: self.diskRandom.next(in: 0..<8))
         self.queue.schedule(.diskReadsAgain(node: node), at: self.queue.now + Int64(time) * 1_000)
     }
@@ -126,10 +128,12 @@ extension RaftCluster {
         self.coverage.damages += 1
     }
 
-    // MARK: The fault atlas
+    // MARK: Limits on data loss
 
-    /// Whether a node's copy may be lost: another intact one of everything committed must be left, and the nodes that lost
-    /// theirs must stay a minority, of every membership that may decide.
+    /// Returns whether a node's copy of the data may be destroyed.
+    ///
+    /// Another intact copy of all committed entries must remain, and the nodes that have lost their copies must remain
+    /// a minority in every membership in use.
     private func mayLoseCopy(of node: Int) -> Bool {
         let isElsewhere = self.nodes.indices.contains { other in
             other != node && !self.hasLostCopy(other) && self.checker.membership.isVoter(self.nodes[other].id)

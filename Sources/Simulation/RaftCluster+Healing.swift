@@ -1,28 +1,32 @@
 import CoreTypes
 import RaftCore
 
-/// The second half of a run: no more faults, and progress within a bound.
+/// The second phase of a run, in which no faults are injected and the group must make progress within a time limit.
 struct Healing {
     let startedAt: Int64
 
-    /// Entries that were committed before must be applied by everybody.
+    /// The commit index when healing started.
+    ///
+    /// Every replica must apply the entries up to it.
     let committedIndex: LogIndex
 
-    /// Operations that began after the healing and were answered.
+    /// The number of operations that started after healing and completed.
     var operationCount = 0
 
-    /// Who led when progress was seen, and since when.
+    /// The leader when progress was first observed.
+    ///
+    /// `leaderSince` is the time of that observation.
     var leader: (node: Int, term: Term)?
     var leaderSince: Int64 = 0
 
-    /// The leader and another voter don't hear each other any more.
+    /// Whether the link between the leader and one other voter has been cut.
     var isBridged = false
 }
 
 extension RaftCluster {
     private static let progressLimit: Int64 = 20_000_000
 
-    /// No other leader may come during this, several times an election timeout.
+    /// The time for which the leader must not change, which is several election timeouts.
     private static let stableTime: Int64 = 1_000_000
 
     func checkLiveness() {
@@ -78,7 +82,8 @@ extension RaftCluster {
         self.healing = Healing(startedAt: self.queue.now, committedIndex: self.checker.committedIndex)
     }
 
-    /// Everybody, or a quorum that holds everything and can decide whatever membership it finds.
+    /// Returns the nodes to keep running: either all nodes, or a subset that holds all data and is a quorum of every
+    /// membership in use.
     private func aliveNodes() -> [Int] {
         let all = Array(self.nodes.indices)
         let hasLost = all.contains { self.hasLostCopy($0) } || !self.wiped.isEmpty
@@ -97,7 +102,9 @@ extension RaftCluster {
         return alive
     }
 
-    /// The leader and a voter that has everything don't hear each other from now on; somebody hears both.
+    /// Cuts the link between the leader and an up-to-date voter.
+    ///
+    /// Another node stays connected to both.
     private func leaveBridge(of node: Int) {
         guard let leader = self.nodes[node].replica else { return }
         let upToDate = leader.membership.voters.filter { voter in
@@ -120,7 +127,8 @@ extension RaftCluster {
 
     // MARK: Progress
 
-    /// The one leader, when operations are answered and everybody it reaches has what was committed.
+    /// Returns the leader if operations are completing and every replica that it can reach has applied the committed
+    /// entries.
     private func convergedLeader() -> (node: Int, term: Term)? {
         guard let healing = self.healing, healing.operationCount >= 3,
             self.checker.committedIndex > healing.committedIndex, let node = self.leaderNode,

@@ -1,7 +1,7 @@
 import CoreTypes
 import RaftCore
 
-/// What a service does around a replica: it performs the effects and decides nothing.
+/// The host of a simulated replica, which performs the replica's effects and makes no decisions of its own.
 extension RaftCluster {
     // MARK: Processes
 
@@ -40,7 +40,9 @@ extension RaftCluster {
         self.tick(node, self.nodes[node].epoch)
     }
 
-    /// `losesPower`: Whether the machine stops, and not just the process.
+    /// Crashes a node.
+    ///
+    /// `losesPower` selects whether the whole machine stops or only the process.
     func crash(_ node: Int, losesPower: Bool = true) {
         guard self.nodes[node].replica != nil else { return }
         self.log("node \(node) \(losesPower ? "crashes" : "ends")")
@@ -58,7 +60,8 @@ extension RaftCluster {
         self.coverage.partialWrites += self.disks[node].partialCount - before
     }
 
-    /// What a process was connected to hears that from its machine: at once, or when that runs again.
+    /// Notifies the peers of a process that their connections to it are lost, as its machine would: immediately, or
+    /// when it is running again.
     private func breakConnections(to node: Int) {
         for other in self.nodes.indices where other != node {
             self.queue.schedule(.connectionLost(node: other, member: self.nodes[node].id), at: self.queue.now)
@@ -77,7 +80,7 @@ extension RaftCluster {
         let clock = self.queue.now / 1_000 * self.nodes[node].clockRate / 1_000
         self.step(node, .tick(now: self.nodes[node].clockOffset + clock))
         self.tickService(node, now: self.nodes[node].serviceOffset + clock)
-        // Not exactly periodic, or all nodes would tick in the same order for ever.
+        // Add jitter, because otherwise all nodes would always tick in the same order.
         let next = self.swarm.tickInterval / 2 + self.random.time(upTo: self.swarm.tickInterval)
         self.queue.schedule(.tick(node: node, epoch: epoch), at: self.queue.now + next)
     }
@@ -89,7 +92,7 @@ extension RaftCluster {
             return
         }
         if self.eventLog != nil, !effects.isEmpty { self.log("\(node) ← \(input)") }
-        // Before the effects: what they apply was committed by this step.
+        // Check before performing the effects, because the entries that they apply were committed by this step.
         self.checker.stepped(replica, self.disks, self.wiped)
         self.checkMatch(input, replica)
         if !effects.isEmpty {
@@ -98,7 +101,7 @@ extension RaftCluster {
         }
     }
 
-    /// What a follower says it holds is there, unless the nemesis damaged it since.
+    /// Checks that the entries that a follower acknowledges are on its disk, unless a fault has corrupted them since.
     private func checkMatch(_ input: RaftReplica.Input, _ leader: RaftReplica) {
         guard leader.role == .leader, case .received(let message) = input, case .appendAccepted = message.body else {
             return
@@ -169,7 +172,7 @@ extension RaftCluster {
     func synced(_ node: Int, _ epoch: Int, _ write: WriteID) {
         guard self.nodes[node].epoch == epoch else { return }
         if self.disks[node].isFailing {
-            // What of it can be read shows at the next start, and what is there when the power has gone.
+            // The next start reveals how much of the write is readable, and a power loss reveals how much is durable.
             let before = self.disks[node].failedSyncCount
             self.disks[node].failSync(&self.diskRandom)
             self.coverage.failedSyncs += self.disks[node].failedSyncCount - before
@@ -242,7 +245,7 @@ extension RaftCluster {
             "node \(node) goes back from \(self.nodes[node].appliedIndex) to \(metadata.position)"
         )
         let isComplete = bytes.count == metadata.byteCount
-        // What the service measured it measures anew.
+        // A new machine discards the service's local measurements, so the service takes them again.
         var machine = self.workload.makeMachine()
         guard isComplete, machine.restore(bytes) else {
             self.checker.report(.stateMachineSafety, "node \(node) got \(bytes.count) bytes as \(metadata)")
@@ -277,7 +280,7 @@ extension RaftCluster {
             return
         }
         guard let bytes = self.disks[node].readSnapshot(at: order.offset, count: order.byteCount) else {
-            // The read finds it: what this process knows is no longer what it can give.
+            // The read has detected the damage: the process can no longer serve the snapshot that it believes it has.
             self.crash(node)
             let restart = self.queue.now + 10_000
             self.queue.schedule(.restart(node: node, epoch: self.nodes[node].epoch), at: restart)

@@ -1,7 +1,7 @@
 import CoreTypes
 import RaftCore
 
-/// Who runs the group: it adds, removes and replaces replicas, and moves the leadership.
+/// The simulated operator, which adds, removes and replaces replicas and transfers leadership.
 extension RaftCluster {
     func planChangeMembership() {
         guard !self.isHealed, let interval = self.swarm.membershipInterval else { return }
@@ -12,7 +12,7 @@ extension RaftCluster {
 
     func changeMembership() {
         guard !self.isHealed else { return }
-        // Also one that no longer leads may be asked.
+        // The request may also go to a stale leader.
         let leaders = self.nodes.indices.filter { self.nodes[$0].replica?.role == .leader && !self.nodes[$0].isPaused }
         guard !leaders.isEmpty else { return }
         let node = self.random.pick(leaders)
@@ -41,7 +41,7 @@ extension RaftCluster {
             )
         }
         guard !membership.members.contains(where: { self.hasLostCopy(Int($0.node)) }) else { return nil }
-        // Whoever has lost its copy can't decide before it is repaired: nobody makes it a voter.
+        // A node that has lost its copy cannot vote until it is repaired, so it is never made a voter.
         let outside = self.nodes.map(\.id).filter { !membership.isMember($0) && !self.hasLostCopy(Int($0.node)) }
         if let erased = self.erased, outside.contains(erased), self.random.chance(percent: 60) {
             return Membership(voters: voters, learners: learners + [erased])
@@ -59,7 +59,7 @@ extension RaftCluster {
         case 6 where voters.count > 1 && !isSmall:
             learners.append(voters.remove(at: self.random.next(in: 0..<voters.count)))
         case 7:
-            // Anything: through a joint configuration, if need be.
+            // An arbitrary change, which uses a joint configuration if necessary.
             voters = membership.members.filter { _ in self.random.chance(percent: 60) }
             learners = membership.members.filter { !voters.contains($0) && self.random.chance(percent: 50) }
         default: return nil
@@ -67,7 +67,7 @@ extension RaftCluster {
         return voters.isEmpty ? nil : Membership(voters: voters, learners: learners)
     }
 
-    /// Around the goal: one more, or one fewer.
+    /// Returns a membership with one voter more or fewer, keeping the number of voters near the goal.
     private func oneVoterChange(from membership: Membership, _ outside: [ReplicaID]) -> Membership? {
         var voters = membership.voters
         let isMore =
@@ -83,7 +83,9 @@ extension RaftCluster {
         return Membership(voters: voters, learners: membership.learners)
     }
 
-    /// A node that was removed, for good as far as anybody knows, gives its space back: its log goes, its votes stay.
+    /// Erases a node that is in no membership still in use.
+    ///
+    /// Its log is deleted, but its votes are kept.
     private func eraseRemoved() {
         guard self.swarm.erasesRemoved else { return }
         let inUse = self.checker.membershipsInUse

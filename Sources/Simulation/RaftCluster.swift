@@ -1,11 +1,13 @@
 import CoreTypes
 import RaftCore
 
-/// A group of Raft replicas in a simulated world: everything that happens follows from a swarm and a fault schedule.
+/// A simulated group of Raft replicas, whose behaviour is fully determined by a swarm and a fault schedule.
 ///
-/// One loop takes the next event, hands it to a replica, performs the effects, and checks all invariants.
+/// A single loop takes the next event, passes it to a replica, performs the effects, and checks all invariants.
 package final class RaftCluster {
-    /// What is going to happen; `epoch` is the life of the process it belongs to.
+    /// A scheduled event.
+    ///
+    /// `epoch` is the incarnation of the process that it belongs to.
     enum Event {
         case tick(node: Int, epoch: Int)
         case connectionLost(node: Int, member: ReplicaID)
@@ -27,53 +29,55 @@ package final class RaftCluster {
         case checkLiveness
     }
 
-    /// A process that runs a replica, or doesn't.
+    /// A node, which may or may not be running a replica.
     struct Node {
         var id: ReplicaID
         var replica: RaftReplica?
         var machine: any SimulatedMachine
 
-        /// Up to where the machine has the log.
+        /// The last log index that the state machine has applied.
         var appliedIndex = LogIndex.zero
 
-        /// What the commands of the newest batch came to.
+        /// The results of the commands in the most recent batch.
         var outcomes: [LogIndex: [UInt8]] = [:]
         var epoch = 0
         var isPaused = false
 
-        /// What came while it was paused.
+        /// The events that arrived while the node was paused.
         var deferred: [Event] = []
 
-        /// Its clock shows `offset + time · rate / 1,000` milliseconds.
+        /// The offset of the node's clock, which shows `offset + time · rate / 1,000` milliseconds.
         var clockOffset: Int64 = 0
         var clockRate: Int64 = 1_000
 
-        /// Where the clock of its service begins, which never jumps.
+        /// The offset of the service's clock, which never jumps.
         var serviceOffset: Int64 = 0
         var slowUntil: Int64 = 0
         var incomingBytes: [UInt8] = []
 
-        /// A fault has damaged what it stores: it may have less than it once said.
+        /// Whether a fault has corrupted the node's storage, so that it may hold less than it acknowledged.
         var wasDamaged = false
 
-        /// Lost for good when the world healed.
+        /// Whether the node was permanently removed when healing started.
         var isGone = false
     }
 
-    /// Who waits for a proposal or a read.
+    /// A pending proposal or read.
     struct Waiting {
         enum Asker {
             case client(Int, attempt: Int)
-            /// The service of a node itself.
+            /// The node's own service.
             case service(node: Int, epoch: Int)
         }
 
         var asker: Asker
 
-        /// Of a read; empty for commands.
+        /// The query of a read.
+        ///
+        /// It is empty for commands.
         var query: [UInt8] = []
 
-        /// What was committed anywhere when it came.
+        /// The highest index committed on any node when the request arrived.
         var committedIndex: LogIndex
     }
 
@@ -91,22 +95,24 @@ package final class RaftCluster {
     var clients: [Client] = []
     var workload: any SimulatedWorkload
 
-    /// Operations that clients have begun.
+    /// The number of operations that clients have started.
     var operationCount = 0
     var waiting: [UInt64: Waiting] = [:]
     var waitingCount: UInt64 = 0
 
-    /// What identities that are gone had stored.
+    /// The last log index of each replica identity whose disk was wiped.
     var wiped: [ReplicaID: LogIndex] = [:]
 
-    /// Whose log was deleted last: it is often added again.
+    /// The replica whose log was erased most recently.
+    ///
+    /// It is often added again.
     var erased: ReplicaID?
     var digest: UInt64 = 0xCBF2_9CE4_8422_2325
     var coverage = Coverage()
     var healing: Healing?
     var isOver = false
 
-    /// The last lines of what happened, if somebody wants to see them.
+    /// The log of events, or nil if logging is disabled.
     package var eventLog: [String]?
 
     package init(swarm: Swarm, schedule: FaultSchedule, workload: any SimulatedWorkload) {
@@ -159,9 +165,9 @@ package final class RaftCluster {
         self.queue.schedule(.checkLiveness, at: Int64(self.swarm.safetyTime) * 1_000)
     }
 
-    // MARK: The loop
+    // MARK: Event loop
 
-    /// Runs to the end of the liveness phase, or to the first violation.
+    /// Runs until the end of the liveness phase or the first violation.
     package func run(eventLimit: Int = 5_000_000) {
         var count = 0
         while !self.isOver, self.checker.violation == nil, count < eventLimit, let event = self.queue.next() {
@@ -202,7 +208,7 @@ package final class RaftCluster {
         }
     }
 
-    /// The process whose part the event is; those of the world have none.
+    /// Returns the node that handles an event, or nil for an event of the environment.
     private func node(of event: Event) -> Int? {
         switch event {
         case .tick(let node, _), .connectionLost(let node, _), .synced(let node, _, _), .applied(let node, _, _),
@@ -225,7 +231,7 @@ package final class RaftCluster {
         self.digest ^= self.digest >> 29
     }
 
-    /// The replica that leads the newest term; nil if nobody that runs does.
+    /// The running replica that is the leader of the newest term, or nil if no running replica is a leader.
     var leaderNode: Int? {
         var best: Int?
         for (index, node) in self.nodes.enumerated() {
@@ -237,7 +243,9 @@ package final class RaftCluster {
     }
 }
 
-/// How often the rare things happened: what never did wasn't tested.
+/// The counts of rare events in a run.
+///
+/// A count of zero means that the case was not tested.
 package struct Coverage: Hashable, Sendable {
     package var events = 0
     package var elections = 0
@@ -262,7 +270,7 @@ package struct Coverage: Hashable, Sendable {
     package var operationsOpen = 0
     package var committedEntries = 0
 
-    /// What the clients of a service count.
+    /// A counter reported by the workload of a service.
     package struct Count: Hashable, Sendable {
         package let name: String
         package let count: Int
@@ -272,7 +280,7 @@ package struct Coverage: Hashable, Sendable {
 
     package init() {}
 
-    /// Each count by its name.
+    /// All counts, with their names.
     package var all: [(name: String, count: Int)] {
         [
             ("elections", self.elections), ("elections of outsiders", self.electionsOfOutsiders),

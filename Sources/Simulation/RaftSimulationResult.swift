@@ -1,22 +1,24 @@
 import CoreTypes
 import RaftCore
 
-/// What came of one run.
+/// The result of one simulation run.
 package struct RaftSimulationResult: Sendable {
     package var schedule: FaultSchedule
     package var service: SimulatedService
     package var violation: Violation?
 
-    /// Equal for equal seeds and schedules: two runs that differ in anything differ here.
+    /// A digest of the run.
+    ///
+    /// It is equal for equal seeds and schedules, and differs if the runs differ in any way.
     package var digest: UInt64
     package var virtualMicroseconds: Int64
     package var coverage: Coverage
 
-    /// Whether nobody knows if an order explains what clients saw.
+    /// Whether the check of the clients' history was inconclusive.
     package var isUndecided: Bool
     package var eventLog: [String]
 
-    /// Runs what a seed draws.
+    /// Runs the configuration and faults generated from a seed.
     package static func run(
         seed: UInt64,
         of service: SimulatedService = .registers,
@@ -28,7 +30,7 @@ package struct RaftSimulationResult: Sendable {
         return self.run(schedule, of: service, keepsLog: keepsLog)
     }
 
-    /// Runs a schedule in the world that its seed draws.
+    /// Runs a schedule with the configuration generated from its seed.
     package static func run(
         _ schedule: FaultSchedule,
         of service: SimulatedService = .registers,
@@ -44,7 +46,7 @@ package struct RaftSimulationResult: Sendable {
 }
 
 extension PlantedBugs {
-    /// Those of the names that are Raft's.
+    /// Creates the set of Raft bugs among `names`, ignoring other names.
     fileprivate init(names: [String]) {
         self = []
         for (name, bug) in Self.catalogue where names.contains(name) { self.insert(bug) }
@@ -52,7 +54,7 @@ extension PlantedBugs {
 }
 
 extension RaftCluster {
-    /// Judges what clients saw and sums up.
+    /// Checks the clients' history and returns the result of the run.
     fileprivate func finish(_ service: SimulatedService) -> RaftSimulationResult {
         var verdict = WorkloadVerdict.unknown
         let newest = self.nodes.filter { $0.replica != nil }.max { $0.appliedIndex < $1.appliedIndex }

@@ -1,15 +1,16 @@
 package import CoreTypes
 import Linearizability
 
-/// Clients that read, write, and compare and set registers, with a history for ``LinearizabilityChecker``.
+/// A workload of clients that read, write and compare-and-set registers, recording a history for
+/// ``LinearizabilityChecker``.
 struct RegisterWorkload: SimulatedWorkload {
     private struct Client {
         var sequence: UInt32 = 0
 
-        /// The operation under way, by its place in the history.
+        /// The index in the history of the operation in progress.
         var operation = 0
 
-        /// What it saw last of each key: what its compare-and-set expects.
+        /// The last value that the client saw for each key, which its compare-and-set expects.
         var known: [UInt32]
     }
 
@@ -40,7 +41,7 @@ struct RegisterWorkload: SimulatedWorkload {
         var operation = HistoryOperation(client: client, key: key, action: .read(nil), invokedAt: now)
         defer { self.history.append(operation) }
         guard kind >= self.swarm.readPercent else { return .read([UInt8(key)]) }
-        // Unique: a value says who wrote it.
+        // Values are unique, so each value identifies its writer.
         let value = sequence * 64 + UInt32(client) + 1
         let isWrite = kind < 100 - self.swarm.compareAndSetPercent
         let expected = self.clients[client].known[key]

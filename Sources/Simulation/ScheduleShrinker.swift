@@ -1,17 +1,18 @@
 import Linearizability
 
-/// Makes a failing fault schedule smaller: leaves out what isn't needed for the same invariant to be violated.
+/// Shrinks a failing fault schedule by removing the faults that are not needed to violate the same invariant.
 ///
-/// The world stays the one that the seed draws, but what comes behind a fault that is left out is drawn anew; so a smaller
-/// schedule fails by itself or not at all, and each is tried.
+/// The configuration generated from the seed stays the same, but removing a fault changes the random choices after it.
+/// Each smaller schedule is therefore run to see whether it still fails.
 package struct ScheduleShrinker {
-    /// Runs that are spent at most.
+    /// The maximum number of runs.
     package var runLimit = 300
     package private(set) var runCount = 0
 
     package init() {}
 
-    /// The smallest schedule that was found, which violates the same invariant as `run` did; the same if `run` is fine.
+    /// Returns the smallest schedule found that violates the same invariant as `run`, or the original schedule if `run`
+    /// passed.
     package mutating func shrink(_ run: RaftSimulationResult) -> FaultSchedule {
         guard let violation = run.violation else { return run.schedule }
         func fails(_ faults: [ScheduledFault]) -> Bool {
@@ -19,7 +20,7 @@ package struct ScheduleShrinker {
             schedule.faults = faults
             return RaftSimulationResult.run(schedule, of: run.service).violation?.invariant == violation.invariant
         }
-        // What comes later can't matter.
+        // Faults after the violation cannot have caused it.
         var faults = run.schedule.faults.filter { Int64($0.time) * 1_000 <= violation.time }
         if !fails(faults) { faults = run.schedule.faults }
         var reduction = ListReduction(tryLimit: self.runLimit - 1)

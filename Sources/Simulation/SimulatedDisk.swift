@@ -2,20 +2,20 @@ package import CoreTypes
 package import Environment
 import Synchronization
 
-/// A disk in memory that knows what would be left of it behind a loss of power.
+/// An in-memory disk that models what survives a power loss.
 ///
-/// Content that wasn't made durable survives or doesn't, sector by sector, and some sectors are torn; so do names, each for
-/// itself. Durable bytes may be damaged. What a sync that failed should have written is read as if it were there until the power
-/// goes, and no later sync writes it: Linux takes its pages for clean.
+/// Unsynced content survives or is lost sector by sector, and some sectors are torn. Each unsynced file name also
+/// survives or is lost independently. Durable bytes may be corrupted. After a failed sync, the data stays readable
+/// until the power is lost, but no later sync writes it, because Linux marks its pages as clean.
 package final class SimulatedDisk: Disk {
-    /// What is written at once, or not.
+    /// The size of a sector, which is the unit in which writes survive a power loss.
     package static let sectorBytes = 512
 
     fileprivate struct File {
         var content: [UInt8] = []
         var durable: [UInt8] = []
 
-        /// What may differ between the two.
+        /// The range in which `content` and `durable` may differ.
         var changed: Range<Int>?
 
         mutating func write(_ bytes: [UInt8], at offset: Int) {
@@ -31,7 +31,7 @@ package final class SimulatedDisk: Disk {
             self.changed = nil
         }
 
-        /// The kernel gives up what it couldn't write, and keeps showing it.
+        /// Simulates a failed sync: the kernel stops trying to write the data, but reads still return it.
         mutating func failSynchronizing() { self.changed = nil }
 
         private static func copy(_ bytes: ArraySlice<UInt8>, to offset: Int, of target: inout [UInt8]) {
@@ -73,23 +73,23 @@ package final class SimulatedDisk: Disk {
     }
 
     fileprivate struct State {
-        /// By number, which a file keeps whatever it is called.
+        /// The files, keyed by a number that is stable across renames.
         var files: [Int: File] = [:]
         var fileCount = 0
         var names: [String: Int] = [:]
         var durableNames: [String: Int] = [:]
 
-        /// Those that may differ between the two.
+        /// The names that may differ between `names` and `durableNames`.
         var changedNames: Set<String> = []
         var failure: EnvironmentError?
 
-        /// Calls until the power goes; nil: it stays.
+        /// The number of calls until the power fails, or nil if it does not.
         var callsLeft: Int?
 
-        /// Reads until one fails, and with it all behind it; nil: none does.
+        /// The number of reads after which all reads fail, or nil if none fails.
         var readsLeft: Int?
 
-        /// Syncs of files until one fails, and those behind it don't; nil: none does.
+        /// The number of file syncs after which a single sync fails, or nil if none fails.
         var syncsLeft: Int?
         static let directory = -1
 
@@ -110,22 +110,28 @@ package final class SimulatedDisk: Disk {
 
     package init() {}
 
-    /// Every call fails with this until it is nil again.
+    /// The error that every call throws, until it is reset to nil.
     package var failure: EnvironmentError? {
         get { self.state.withLock { $0.failure } }
         set { self.state.withLock { $0.failure = newValue } }
     }
 
-    /// The power goes in the middle of what is done next, behind so many calls.
+    /// Makes the power fail after `count` more calls, in the middle of the next operation.
     package func failPower(afterCalls count: Int) { self.state.withLock { $0.callsLeft = count } }
 
-    /// Behind so many reads no other succeeds; nil: all do again.
+    /// Makes all reads fail after `count` more reads.
+    ///
+    /// Passing nil makes reads succeed again.
     package func failReads(after count: Int?) { self.state.withLock { $0.readsLeft = count } }
 
-    /// Behind so many syncs of files one fails; nil: none does.
+    /// Makes one file sync fail after `count` more syncs.
+    ///
+    /// Passing nil cancels the failure.
     package func failSync(after count: Int?) { self.state.withLock { $0.syncsLeft = count } }
 
-    /// The power goes: what wasn't durable is there or not, as `random` draws.
+    /// Simulates a power loss.
+    ///
+    /// `random` determines which unsynced data survives.
     package func losePower(_ random: inout SplitMix64) {
         self.state.withLock { state in
             state.failure = nil
@@ -150,7 +156,9 @@ package final class SimulatedDisk: Disk {
         }
     }
 
-    /// Changes bytes of a file behind everybody's back; nothing where there is no such file.
+    /// Silently modifies the bytes of a file.
+    ///
+    /// Does nothing if the file does not exist.
     package func change(_ path: String, _ body: (inout [UInt8]) -> Void) {
         self.state.withLock { state in
             guard let number = state.names[path], var file = state.files.removeValue(forKey: number) else { return }
@@ -165,7 +173,7 @@ package final class SimulatedDisk: Disk {
         self.state.withLock { state in state.names[path].flatMap { state.files[$0]?.content } }
     }
 
-    /// Of files, sorted.
+    /// The sorted paths of all files.
     package var paths: [String] {
         self.state.withLock { state in state.names.filter { $0.value != State.directory }.keys.sorted() }
     }
@@ -190,7 +198,7 @@ package final class SimulatedDisk: Disk {
     }
 
     private static func isEntry(_ name: String, of directory: String) -> Bool {
-        // By bytes, as it is asked of every name at every sync of a directory.
+        // Compare bytes for speed, because this runs for every name at every directory sync.
         let rest = name.utf8.dropFirst(directory.utf8.count)
         return rest.first == UInt8(ascii: "/") && !rest.dropFirst().contains(UInt8(ascii: "/"))
             && name.utf8.starts(with: directory.utf8)

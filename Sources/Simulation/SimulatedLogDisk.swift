@@ -2,9 +2,11 @@ package import CoreTypes
 package import RaftCore
 import RaftStorage
 
-/// The disk of one replica: the storage that nodes use, on a simulated disk, and beside it what must be durable there.
+/// The disk of one replica.
 ///
-/// A write is durable when its sync is over; a crash keeps or loses what was under way, sector by sector.
+/// It runs the production log store on a simulated disk and tracks what must be durable there.
+///
+/// A write is durable when its sync completes. A crash keeps or loses the writes in progress sector by sector.
 package struct SimulatedLogDisk {
     package struct StoredSnapshot: Sendable {
         package var metadata: SnapshotMetadata
@@ -18,7 +20,7 @@ package struct SimulatedLogDisk {
 
     package private(set) var hardState = HardState()
 
-    /// The index before the first entry that is stored.
+    /// The index before the first stored entry.
     private var baseIndex = LogIndex.zero
     private var entries: [LogEntry] = []
     package private(set) var snapshot: StoredSnapshot?
@@ -26,34 +28,36 @@ package struct SimulatedLogDisk {
     private let disk = SimulatedDisk()
     private let configuration: RaftLogStore.Configuration
 
-    /// Nil while no process runs.
+    /// The log store, or nil while no process is running.
     private var store: RaftLogStore?
 
-    /// A fault changed some of its bytes, and nobody has looked since.
+    /// Whether a fault has modified the disk since the last recovery.
     private var isTouched = false
     private static let directory = "raft"
     private static let damageAttempts = 32
 
-    /// Written, and not durable yet.
+    /// The writes that are not durable yet.
     private var pending: [LogWrite] = []
     private var syncEnd: Int64 = 0
     private var nextSyncEnd: Int64 = 0
 
-    /// No sync ends before then: the disk is full, or hangs.
+    /// The time before which no sync completes, as if the disk were full or hung.
     package var stalledUntil: Int64 = 0
 
-    /// The next sync fails.
+    /// Whether the next sync fails.
     package var isFailing = false
 
-    /// Reads fail, now or soon.
+    /// Whether reads are failing or about to fail.
     package private(set) var isUnreadable = false
 
-    /// Crashes that kept a part of what was under way.
+    /// The number of crashes that kept part of the writes in progress.
     package private(set) var partialCount = 0
 
     package private(set) var failedSyncCount = 0
 
-    /// The disk of a replica that begins with a new group.
+    /// Creates the disk of a replica.
+    ///
+    /// `membership` is set if the replica founds a new group.
     package init(
         founding membership: Membership?,
         segmentBytes: Int,
@@ -74,7 +78,7 @@ package struct SimulatedLogDisk {
         }
     }
 
-    /// The simulated disk refuses nothing as long as it has power.
+    /// Runs a storage operation that must succeed, because the simulated disk does not fail while it has power.
     @discardableResult
     private static func perform<Result>(_ body: () throws -> Result) -> Result {
         do {
@@ -84,7 +88,9 @@ package struct SimulatedLogDisk {
         }
     }
 
-    /// Nil where a read fails; then nobody knows what the store holds, and it isn't used any more.
+    /// Runs an operation that reads.
+    ///
+    /// If a read fails, it returns nil and drops the store, whose state is then unknown.
     private mutating func performReading<Result>(_ body: () throws -> Result) -> Result? {
         do {
             return try body()
@@ -97,7 +103,9 @@ package struct SimulatedLogDisk {
 
     // MARK: Writing
 
-    /// Takes a write and says when it is durable; writes that come during a sync share the next one (group commit).
+    /// Submits a write and returns the time at which it becomes durable.
+    ///
+    /// Writes that arrive during a sync share the next one (group commit).
     package mutating func submit(_ write: LogWrite, now: Int64, syncTime: Int64) -> Int64 {
         self.pending.append(write)
         if now >= self.syncEnd {
@@ -108,7 +116,7 @@ package struct SimulatedLogDisk {
         return self.nextSyncEnd
     }
 
-    /// A sync is over: everything through this write is durable.
+    /// Completes a sync, which makes all writes up to and including `write` durable.
     package mutating func complete(through write: WriteID) {
         let count = self.pending.prefix { $0.id <= write }.count
         if let store = self.store, count > 0 {
@@ -130,7 +138,7 @@ package struct SimulatedLogDisk {
             self.entries = []
             self.baseIndex = reset.index
         }
-        // A snapshot may have come to stand for entries whose write was still under way.
+        // A snapshot may have replaced entries whose write was still in progress.
         let entries = write.entries.prefix(count).drop { $0.index <= self.baseIndex }
         guard let first = entries.first else { return }
         self.truncate(from: first.index)
@@ -150,7 +158,9 @@ package struct SimulatedLogDisk {
         if let store = self.store { Self.perform { try store.discard(through: index) } }
     }
 
-    /// - Returns: False where that can't be read again: the process is over.
+    /// Stores a snapshot.
+    ///
+    /// Returns false if it cannot be read back, in which case the process must terminate.
     package mutating func store(_ snapshot: StoredSnapshot) -> Bool {
         guard let store = self.store else { return false }
         let stored: Void? = self.performReading {
@@ -168,7 +178,9 @@ package struct SimulatedLogDisk {
 
     // MARK: Faults
 
-    /// The machine stops: of what wasn't durable, a part drawn from `random` is.
+    /// Simulates a machine crash.
+    ///
+    /// `random` determines which of the unsynced writes survive.
     package mutating func crash(_ random: inout SplitMix64) {
         let count = self.pending.isEmpty ? 0 : random.next(in: 0..<(self.pending.count + 1))
         if let store = self.store, count > 0 {
@@ -180,12 +192,12 @@ package struct SimulatedLogDisk {
         self.disk.losePower(&random)
     }
 
-    /// The sync that is under way fails, and with it the process ends; the machine runs on.
+    /// Fails the sync in progress, which terminates the process but not the machine.
     ///
-    /// What was written shows when the next process reads, and may be gone when the power is.
+    /// The next process can read the written data, but a power loss may destroy it.
     package mutating func failSync(_ random: inout SplitMix64) {
         if let store = self.store, !self.pending.isEmpty {
-            // That of the hard state, or of the log.
+            // Fail the sync of either the hard state or the log.
             self.disk.failSync(after: random.next(in: 0..<2))
             do {
                 try store.write(self.pending)
@@ -198,7 +210,7 @@ package struct SimulatedLogDisk {
         self.end()
     }
 
-    /// The process ends, and what it hadn't written is nowhere.
+    /// Terminates the process, discarding its pending writes.
     package mutating func end() {
         self.store = nil
         self.pending = []
@@ -207,17 +219,20 @@ package struct SimulatedLogDisk {
         self.isFailing = false
     }
 
-    /// Behind so many reads no other succeeds, whatever process asks; nil: all do again.
+    /// Makes all reads by any process fail after `count` more reads.
+    ///
+    /// Passing nil makes reads succeed again.
     package mutating func failReads(after count: Int?) {
         self.isUnreadable = count != nil
         self.disk.failReads(after: count)
     }
 
-    /// Flips a bit of the log; nobody notices before it is read.
+    /// Flips a bit of the log, which goes unnoticed until it is read.
     ///
-    /// - Returns: Whether there was one that is read at all.
+    /// Returns whether there was a bit to flip.
     package mutating func damageLog(_ random: inout SplitMix64) -> Bool {
-        // The newest batch can be told from a torn one when somebody has noted that it is complete.
+        // Corruption of the newest batch can be distinguished from a torn write only if the batch is marked as
+        // complete.
         guard let store = self.store else { return false }
         Self.perform { try store.noteEnd() }
         return self.flipBit(of: "log-", &random)
@@ -231,7 +246,7 @@ package struct SimulatedLogDisk {
         let path = paths[random.next(in: 0..<paths.count)]
         let content = self.disk.content(path) ?? []
         guard let last = content.lastIndex(where: { $0 != 0 }) else { return false }
-        // Most of it is what fills blocks up, and damage there is none.
+        // Most of the file is block padding, in which corruption has no effect.
         let places = (0..<Self.damageAttempts).map { _ in random.next(in: 0..<(last + 1)) }
         let place = places.first { content[$0] != 0 } ?? places[0]
         let bit = UInt8(1) << UInt8(random.next(in: 0..<8))
@@ -240,8 +255,10 @@ package struct SimulatedLogDisk {
         return true
     }
 
-    /// The log and the snapshot of a replica that was removed from its group are deleted; what it voted stays, and where
-    /// its log ended, as candidates that don't know of the removal may still ask for its vote.
+    /// Deletes the log and snapshot of a replica that was removed from its group.
+    ///
+    /// Its vote and last log position are kept, because candidates that are unaware of the removal may still request
+    /// its vote.
     package mutating func eraseLog() {
         guard self.recover() != nil else { return }
         if let store = self.store { Self.perform { try store.erase() } }
@@ -255,7 +272,9 @@ package struct SimulatedLogDisk {
 
     // MARK: Reading
 
-    /// What a starting process finds: whatever survived is durable from here on; nil where it can't be read.
+    /// Returns the state that a starting process recovers, or nil if the disk is unreadable.
+    ///
+    /// Everything that survived is durable from now on.
     package mutating func recover() -> RecoveredState? {
         let (disk, configuration) = (self.disk, self.configuration)
         let found = self.performReading {
@@ -277,18 +296,18 @@ package struct SimulatedLogDisk {
         self.snapshot = snapshot
         self.baseIndex = state.entries.first?.index.previous() ?? state.snapshot?.position.index ?? .zero
         if let end = state.damagedEnd, end > self.lastPosition {
-            // Its replica notes that before it says anything.
+            // The replica records this before it sends any message.
             self.hardState.repairFloor = max(end, self.hardState.repairFloor ?? .zero)
         }
         return state
     }
 
-    /// A part of the snapshot; nil where it is damaged or can't be read.
+    /// Returns part of the snapshot, or nil if it is corrupt or unreadable.
     package func readSnapshot(at offset: Int, count: Int) -> [UInt8]? {
         try? self.store?.snapshot?.read(at: offset, count: count)
     }
 
-    /// Whether something is damaged, found or not.
+    /// Whether the disk has corruption, detected or not.
     package var isDamaged: Bool {
         self.isTouched || self.hardState.repairFloor != nil
     }
@@ -299,7 +318,7 @@ package struct SimulatedLogDisk {
 
     package var hasEntries: Bool { !self.entries.isEmpty }
 
-    /// Whether the entry at a position is durable here, or a snapshot that stands for it.
+    /// Returns whether the entry at a position, or a snapshot that covers it, is durable on this disk.
     package func holds(_ position: LogPosition) -> Bool {
         if let snapshot = self.snapshot, position.index <= snapshot.metadata.position.index { return true }
         let offset = self.baseIndex.distance(to: position.index) - 1

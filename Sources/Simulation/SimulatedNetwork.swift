@@ -1,44 +1,47 @@
 import CoreTypes
 
-/// What happens to packets between nodes: how long each takes, and which never come.
+/// A model of the network between nodes, which decides the delay of each packet and which packets are lost.
 ///
-/// Nodes are numbers from 0. Delays are drawn for each packet by itself, so packets overtake each other.
+/// Nodes are numbered from 0. Each packet has an independent random delay, so packets may be reordered.
 package struct SimulatedNetwork {
     package struct Configuration: Hashable, Sendable {
-        /// Of nearly every packet, in microseconds.
+        /// The range of delays for nearly all packets, in microseconds.
         package var delayMinimum: Int64 = 100
         package var delayMaximum: Int64 = 2_000
 
-        /// Some packets take up to `tailMaximum`: longer than an election timeout, so that what was said in one term is
-        /// heard in another.
+        /// The percentage of packets that take up to `tailMaximum`.
+        ///
+        /// That can exceed an election timeout, so a message from one term can arrive in another.
         package var tailPercent = 0
         package var tailMaximum: Int64 = 0
         package var lossPercent = 0
         package var duplicationPercent = 0
 
-        /// Packets that come with a flipped bit: a checksum finds it, and the packet counts as lost.
+        /// The percentage of packets that arrive with a flipped bit.
+        ///
+        /// A checksum detects this, so they are treated as lost.
         package var corruptionPercent = 0
 
-        /// To and from this node packets take `slowFactor` times as long.
+        /// The node whose incoming and outgoing packets take `slowFactor` times as long.
         package var slowNode: Int?
 
-        /// A cut also takes the packets that are on their way.
+        /// Whether cutting a link also drops the packets in flight.
         package var losesWhatIsOnItsWay = false
 
         package init() {}
     }
 
-    /// Of the slow node, if there is one.
+    /// The factor by which the delays of the slow node, if any, are multiplied.
     package static let slowFactor: Int64 = 4
 
     package var configuration: Configuration
     private let nodeCount: Int
     private var random: SplitMix64
 
-    /// From node, to node: nothing passes while it is above 0.
+    /// Whether each directed link is cut, indexed by sender and receiver.
     private var cuts: [Bool]
 
-    /// Nothing leaves the link before then: what is sent waits, and comes at once.
+    /// The time until which each link holds back its packets, which then arrive in a burst.
     private var cloggedUntil: [Int64]
     package private(set) var lostCount = 0
     package private(set) var duplicatedCount = 0
@@ -51,7 +54,9 @@ package struct SimulatedNetwork {
         self.cloggedUntil = Array(repeating: 0, count: nodeCount * nodeCount)
     }
 
-    /// When a packet that is sent now arrives: never, once, or twice.
+    /// Returns the arrival times of a packet sent now.
+    ///
+    /// It may arrive never, once or twice.
     package mutating func arrivals(from sender: Int, to receiver: Int, now: Int64) -> (first: Int64?, second: Int64?) {
         let link = sender * self.nodeCount + receiver
         let isLost =
@@ -70,7 +75,9 @@ package struct SimulatedNetwork {
         return (first, start + factor * self.delay())
     }
 
-    /// The delay of a packet between a node and somebody outside, which only takes time.
+    /// Returns a random packet delay.
+    ///
+    /// Packets between a node and a client are only delayed, never lost.
     package mutating func delay() -> Int64 {
         let isTail = self.random.chance(percent: self.configuration.tailPercent)
         let maximum = isTail ? self.configuration.tailMaximum : self.configuration.delayMaximum

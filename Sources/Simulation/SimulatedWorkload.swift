@@ -1,36 +1,48 @@
 package import CoreTypes
 
-/// What a client asks of a simulated group.
+/// A client request to a simulated group.
 package enum SimulatedRequest: Hashable, Sendable {
-    /// Answered from all that was committed before.
+    /// A read that sees everything committed before it.
     case read([UInt8])
-    /// Answered from what the asked node has, however old that is.
+    /// A read of the receiving node's local state, which may be stale.
     case look([UInt8])
-    /// Goes into the log: more often than once where an answer is lost.
+    /// A command for the log.
+    ///
+    /// It may be appended more than once if a response is lost.
     case command([UInt8])
 }
 
-/// The state machine of a simulated group, with what its service does on a node.
+/// The state machine of a simulated group, together with the node-local behaviour of its service.
 package protocol SimulatedMachine: Sendable {
-    /// Applies an entry and returns what its proposer is told; `command` is nil for entries that only count.
+    /// Applies an entry and returns the result for its proposer.
+    ///
+    /// `command` is nil for an entry that has no command.
     mutating func apply(_ command: [UInt8]?, at index: LogIndex) -> [UInt8]
     func answer(_ query: [UInt8]) -> [UInt8]
 
-    /// The whole state: equal bytes for equal states.
+    /// The encoding of the whole state.
+    ///
+    /// Equal states have equal encodings.
     var encoded: [UInt8] { get }
 
-    /// Takes what `encoded` gave; false for anything else.
+    /// Restores the state from the output of `encoded`.
+    ///
+    /// Returns false for any other input.
     mutating func restore(_ bytes: [UInt8]) -> Bool
 
-    /// Some time has passed on this node, whose clock shows `now` milliseconds; each has its own origin and pace.
+    /// Handles a timer tick.
     ///
-    /// - Returns: A command for the log; ``ended(_:)`` says what came of it.
+    /// `now` is the node's clock in milliseconds, and each node's clock has its own origin and rate.
+    ///
+    /// - Returns: A command for the log, if any. Its result is passed to ``ended(_:)``.
     mutating func tick(isLeader: Bool, now: Int64) -> [UInt8]?
 
-    /// Gives the wall clocks of the voters before a tick, by node; a voter that is down has none.
+    /// Supplies the wall clocks of the voters before a tick, keyed by node.
+    ///
+    /// A voter that is down has no entry.
     mutating func read(clocks: [UInt32: Int64], of voters: [UInt32], on node: UInt32)
 
-    /// `answer`: What the command of ``tick(isLeader:now:)`` was told; nil where nobody knows.
+    /// Receives the result of the command from ``tick(isLeader:now:)``, or nil if its outcome is unknown.
     mutating func ended(_ answer: [UInt8]?)
 }
 
@@ -40,37 +52,43 @@ extension SimulatedMachine {
     package mutating func ended(_ answer: [UInt8]?) {}
 }
 
-/// The clients of a simulated group: what they ask, and whether the answers can be true.
+/// The clients of a simulated group.
 ///
-/// A client has one operation at a time, of one request or several.
+/// It generates their requests and checks the responses.
+///
+/// A client runs one operation at a time, which consists of one or more requests.
 package protocol SimulatedWorkload: Sendable {
     func makeMachine() -> any SimulatedMachine
 
-    /// A client begins an operation.
+    /// Starts an operation of a client and returns its first request.
     mutating func begin(_ client: Int, at now: Int64) -> SimulatedRequest
 
-    /// A client is answered.
+    /// Delivers a response to a client.
     ///
-    /// - Returns: The next request of the same operation; nil where it is over.
+    /// - Returns: The next request of the same operation, or nil if the operation is complete.
     mutating func take(_ answer: [UInt8], by client: Int, at now: Int64) -> SimulatedRequest?
 
-    /// A client doesn't wait for its answer any longer: the operation may have happened, and may happen yet.
+    /// Records that a client has stopped waiting for a response.
+    ///
+    /// The operation may have taken effect, or may still do so.
     mutating func giveUp(_ client: Int, at now: Int64)
 
-    /// Judges all answers; `machine` has everything that was committed.
+    /// Checks all responses.
+    ///
+    /// `machine` has applied everything that was committed.
     func verdict(_ machine: any SimulatedMachine) -> WorkloadVerdict
 
-    /// How often the rare things happened.
+    /// The counts of rare events.
     var coverage: [(name: String, count: Int)] { get }
 
-    /// Differs where clients saw anything else.
+    /// A digest of everything that the clients observed.
     var digest: UInt64 { get }
 }
 
 package enum WorkloadVerdict: Hashable, Sendable {
     case right
     case wrong(String)
-    /// The search for an order was given up.
+    /// The search for a valid order was abandoned.
     case unknown
 }
 
@@ -78,7 +96,9 @@ package enum WorkloadVerdict: Hashable, Sendable {
 package struct SimulatedService: Sendable {
     package let name: String
 
-    /// Names of the bugs that can be planted in it; those of Raft have others.
+    /// The names of the bugs that can be planted in the service.
+    ///
+    /// They are distinct from the names of Raft bugs.
     package let bugs: [String]
     package let makeWorkload: @Sendable (Swarm, _ bugs: Set<String>) -> any SimulatedWorkload
 
@@ -92,7 +112,7 @@ package struct SimulatedService: Sendable {
         self.makeWorkload = makeWorkload
     }
 
-    /// Registers that are read, written, and compared and set.
+    /// The service of registers that support read, write and compare-and-set.
     package static let registers = SimulatedService(name: "registers", bugs: []) { swarm, _ in
         RegisterWorkload(swarm)
     }

@@ -1,31 +1,32 @@
 import CoreTypes
 package import RaftCore
 
-/// What a seed draws: the size of the world, how unkind it is, and what is done in it.
+/// The configuration generated from a seed: the size of the cluster, the severity of faults, and the workload.
 ///
-/// Everything is drawn, as a fixed mix tests one world only (swarm testing). Times are microseconds unless named otherwise.
+/// Every parameter is random, because a fixed mix would test only one scenario (swarm testing). Times are microseconds
+/// unless stated otherwise.
 ///
 /// Source: Groce et al., "Swarm Testing", ISSTA 2012.
 package struct Swarm: Sendable {
     package var founderCount = 3
 
-    /// Nodes that may join; they begin without a group.
+    /// The number of nodes that start outside the group and may join it.
     package var spareCount = 0
     package var raft = RaftConfiguration()
 
-    /// For which replicas wait longer for members that are connected, in milliseconds.
+    /// The extra time in milliseconds that replicas wait for members that are still connected.
     package var silenceGrace: Int64 = 0
     package var network = SimulatedNetwork.Configuration()
     package var syncTimeMaximum: Int64 = 2_000
     package var tickInterval: Int64 = 10_000
 
-    /// A segment of the log.
+    /// The size of a log segment.
     package var segmentBytes = 1 << 20
 
-    /// By which it gets longer at once, in zeros.
+    /// The number of zero bytes by which a segment is extended at a time.
     package var preparedBytes = 0
 
-    /// A node's clock runs faster or slower by up to this.
+    /// The maximum percentage by which a node's clock runs fast or slow.
     package var driftPercent = 0
     package var applyTimeMaximum: Int64 = 0
     package var snapshotTimeMaximum: Int64 = 20_000
@@ -38,42 +39,49 @@ package struct Swarm: Sendable {
     package var attemptTimeout: Int64 = 400_000
     package var operationTimeout: Int64 = 5_000_000
 
-    /// From one change to the next, on average; nil: none.
+    /// The average interval between membership changes, or nil for no changes.
     package var membershipInterval: Int64?
 
-    /// Around so many voters the changes hover: some sizes are weaker than others.
+    /// The number of voters that membership changes tend towards.
+    ///
+    /// Some group sizes are more fragile than others.
     package var voterGoal = 3
     package var transferInterval: Int64?
 
-    /// A change is asked for as soon as somebody is elected.
+    /// Whether a membership change is requested as soon as a leader is elected.
     package var changesAtElections = false
 
-    /// Every change is a voter more or a voter less.
+    /// Whether every change adds or removes a single voter.
     package var changesOneVoter = false
 
-    /// Each leader is cut off soon after its election, in a group of its own, until the next one is: what several have
-    /// begun meets again, in any order.
+    /// Whether each leader is partitioned into its own group soon after its election, until the next leader is.
+    ///
+    /// The unfinished work of several leaders then meets again in any order.
     package var contestsLeaders = false
 
-    /// Removed nodes have their logs deleted, and may be added again.
+    /// Whether removed nodes have their logs deleted.
+    ///
+    /// They may be added again.
     package var erasesRemoved = false
 
-    /// When the world heals, in milliseconds.
+    /// The time at which healing starts, in milliseconds.
     package var safetyTime = 6_000
 
-    /// Faults of the schedule's clock come until then, in milliseconds; the network stays as it is.
+    /// The time in milliseconds until which timed faults are injected.
+    ///
+    /// The network is not healed at that time.
     package var faultTime = 6_000
 
-    /// In the end only a quorum comes back, if the others aren't needed.
+    /// Whether only a quorum is running after healing, provided that the other nodes are not needed.
     package var healsOnlyQuorum = false
 
-    /// In the end, when all is well, the leader and one other voter stop hearing each other.
+    /// Whether the link between the leader and one other voter is cut once the group has recovered.
     package var leavesBridge = false
 
-    /// Clients stop when all is well: nothing new in the log tells who is behind.
+    /// Whether clients stop once the group has recovered, so that no new log entries reveal which replicas are lagging.
     package var endsQuietly = false
 
-    /// Of the clients' and the clock's draws.
+    /// The seed for the random choices of the clients and clocks.
     package var seed: UInt64 = 0
 
     package init() {}
@@ -100,7 +108,7 @@ package struct Swarm: Sendable {
         self.raft.plantedBugs = plantedBugs
     }
 
-    /// Draws anew what decides whether several leaders' entries, or memberships, compete.
+    /// Regenerates the parameters that make the entries or memberships of several leaders compete.
     private mutating func drawContest(_ random: inout SplitMix64) {
         self.contestsLeaders = true
         self.faultTime = random.pick([0, 0, self.safetyTime])
@@ -175,8 +183,8 @@ package struct Swarm: Sendable {
         self.changesOneVoter = random.chance(percent: 30)
     }
 
-    /// Longer than anything stays on its way: a packet behind a link that was clogged for longest, or two syncs of a slow
-    /// disk.
+    /// An upper bound on how long anything stays in flight, such as a packet on a link with the longest clog, or two
+    /// syncs of a slow disk.
     var settlingTime: Int64 {
         let factor = self.network.slowNode == nil ? 1 : SimulatedNetwork.slowFactor
         return 2_000_000 + 10 * self.syncTimeMaximum + factor * max(self.network.delayMaximum, self.slowestPacket)
@@ -188,10 +196,10 @@ package struct Swarm: Sendable {
 }
 
 extension SplitMix64 {
-    /// One of `choices`, each as likely as the others.
+    /// Returns a uniformly random element of `choices`.
     mutating func pick<Choice>(_ choices: [Choice]) -> Choice { choices[self.next(in: 0..<choices.count)] }
 
-    /// A time from 0 to `maximum`.
+    /// Returns a random time from 0 to `maximum`.
     mutating func time(upTo maximum: Int64) -> Int64 { maximum <= 0 ? 0 : Int64(self.next(in: 0..<Int(maximum) + 1)) }
 }
 
@@ -203,7 +211,7 @@ extension FaultSchedule {
         case damageLog, damageSnapshot, jumpClock
     }
 
-    /// The faults that a seed draws for a world: which kinds there are, how often, and whom they hit.
+    /// Generates the faults for a swarm from a seed, which determines their kinds, frequency and targets.
     package init(
         drawnFrom seed: UInt64,
         for swarm: Swarm,
@@ -216,12 +224,13 @@ extension FaultSchedule {
         self.addLeaderChurn(swarm, &random)
         self.addStrikes(swarm, &random)
         self.addReadFailures(swarm, &random)
-        // Stable, so that what was drawn first comes first.
+        // The sort is stable, so faults with the same time keep the order in which they were generated.
         self.faults = self.faults.enumerated().sorted { ($0.element.time, $0.offset) < ($1.element.time, $1.offset) }
             .map(\.element)
     }
 
-    /// No leader stays for long: what several of them left half done is where histories differ.
+    /// Adds faults that keep replacing the leader, because histories diverge through the unfinished work of several
+    /// leaders.
     private mutating func addLeaderChurn(_ swarm: Swarm, _ random: inout SplitMix64) {
         guard let interval = random.pick([nil, nil, 250, 400, 700]) else { return }
         let isCrashing = random.chance(percent: 60)
@@ -241,17 +250,18 @@ extension FaultSchedule {
         }
     }
 
-    /// Leaders are hit while their first entries are on their way.
+    /// Adds faults that hit new leaders while their first entries are in flight.
     private mutating func addStrikes(_ swarm: Swarm, _ random: inout SplitMix64) {
         guard swarm.contestsLeaders || random.chance(percent: 50) else { return }
         let durationLimit = random.pick([100, 500, 1_500])
         let partitionPercent = swarm.contestsLeaders ? 100 : random.pick([0, 50, 100])
-        // One that stays until the next leader is hit: the one before may then lead again.
+        // Without healing, a partition lasts until the next leader is hit, and the previous leader may then lead again.
         let isHealing = !swarm.contestsLeaders && random.chance(percent: 50)
         let isSplitting = random.chance(percent: 50)
         let packetTime = 1 + Int(swarm.network.delayMaximum / 1_000)
         for election in 1...30 where random.chance(percent: 80) {
-            // Before anybody has heard of it, while the first entries are on their way, or when some are committed.
+            // Strike before any node knows of the leader, while its first entries are in flight, or after some are
+            // committed.
             let delay = random.next(in: 0..<random.pick([3, 20, 60, 200, packetTime, 3 * packetTime, 6 * packetTime]))
             let duration = random.next(in: 1..<durationLimit)
             guard random.chance(percent: partitionPercent) else {
@@ -268,7 +278,7 @@ extension FaultSchedule {
         }
     }
 
-    /// Disks that can't be read for a while, often while a process starts.
+    /// Adds temporary disk read failures, often while a process is starting.
     private mutating func addReadFailures(_ swarm: Swarm, _ random: inout SplitMix64) {
         guard random.chance(percent: 25) else { return }
         var time = random.next(in: 0..<1_000)

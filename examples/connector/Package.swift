@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// A package elsewhere names Weir's git address in place of the path.
+// A package outside this repository uses Weir's git URL instead of the path.
 let package = Package(
     name: "connector",
     dependencies: [.package(name: "weir", path: "../..")],

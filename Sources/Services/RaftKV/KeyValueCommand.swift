@@ -1,9 +1,11 @@
 package import ClusterCore
 import WireFormat
 
-/// What a client asks a ``KeyValueStore`` to change.
+/// A request to modify a ``KeyValueStore``.
 package struct KeyValueCommand: Hashable, Sendable {
-    /// What must be true of the key; else nothing changes.
+    /// A precondition on the key.
+    ///
+    /// If it does not hold, the command changes nothing.
     package enum Condition: Hashable, Sendable {
         case none
         case isAbsent
@@ -24,14 +26,16 @@ package struct KeyValueCommand: Hashable, Sendable {
 
     package var key: [UInt8]
 
-    /// Nil removes the key.
+    /// The new value, or nil to remove the key.
     package var value: [UInt8]?
     package var condition: Condition
 
-    /// Names a request that may come twice and shall take effect once.
+    /// The idempotency key, which makes a request take effect once even if it is delivered twice.
     package var request: IdempotencyKey?
 
-    /// Lets the store refuse a different request under the same key; it is encoded only together with ``request``.
+    /// The fingerprint with which the store rejects a different request that uses the same idempotency key.
+    ///
+    /// It is encoded only if ``request`` is set.
     package var fingerprint: RequestFingerprint?
 
     /// The version of the service that reads commands with a fingerprint.
@@ -48,11 +52,11 @@ package struct KeyValueCommand: Hashable, Sendable {
         static let set: UInt8 = 1
         static let remove: UInt8 = 2
 
-        /// It is followed by a fingerprint and by a command with one of the other tags.
+        /// A prefix that is followed by a fingerprint and a command with one of the other tags.
         static let fingerprinted: UInt8 = 3
     }
 
-    /// Of those that this version knows.
+    /// The highest command tag that this version supports.
     static let newestKind = Tag.fingerprinted
 
     package var encoded: [UInt8] {
@@ -80,7 +84,7 @@ package struct KeyValueCommand: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Nil for bytes that aren't a command of this version, or one that is too large.
+    /// Decodes a command, or returns nil if it is malformed, unknown to this version or too large.
     package init?(_ bytes: [UInt8]) {
         var reader = ByteReader(bytes[...])
         if bytes.first == Tag.fingerprinted {
@@ -116,16 +120,18 @@ package struct KeyValueCommand: Hashable, Sendable {
     }
 }
 
-/// What came of a ``KeyValueCommand``.
+/// The result of a ``KeyValueCommand``.
 package enum KeyValueOutcome: Hashable, Sendable {
     case done(version: UInt64)
-    /// The condition didn't hold; the version is 0 where there is no such key.
+    /// The condition did not hold.
+    ///
+    /// The version is 0 if the key does not exist.
     case conflict(version: UInt64)
-    /// There was nothing to remove.
+    /// The key to remove does not exist.
     case absent
-    /// The store has as much as it may have.
+    /// The store has reached its size limit.
     case full
-    /// Bytes that are no command, or one that is too large.
+    /// The command is malformed or too large.
     case unreadable
     /// An earlier request had the same idempotency key and a different fingerprint.
     case keyReused
@@ -146,10 +152,14 @@ package enum KeyValueOutcome: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// With a byte more, which nodes of older versions don't read.
+    /// The encoding for a command that created its key.
+    ///
+    /// It has one extra byte, which older nodes ignore.
     var encodedOfNewKey: [UInt8] { self.encoded + [1] }
 
-    /// Whether a store that answered this has the key since then; false where the request came again.
+    /// Returns whether the encoded outcome reports that the command created its key.
+    ///
+    /// The result is false for a duplicate request.
     package static func isOfNewKey(_ answer: [UInt8]) -> Bool {
         Self(answer).map { answer.count > $0.encoded.count } ?? false
     }

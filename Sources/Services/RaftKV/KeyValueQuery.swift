@@ -1,13 +1,15 @@
 import WireFormat
 
-/// What a client asks a ``KeyValueStore``.
+/// A read request to a ``KeyValueStore``.
 package enum KeyValueQuery: Hashable, Sendable {
     case value(of: [UInt8])
 
-    /// Items behind this one, nil for the first: as many as ``pageBytes`` allow, and at least one.
+    /// Requests the items after the given key, or the first items if it is nil.
+    ///
+    /// A page holds as many items as ``pageBytes`` allows, and at least one.
     case items(after: [UInt8]?)
 
-    /// Keys and values of a page, all but its last item.
+    /// The maximum size of the keys and values in a page, excluding its last item.
     package static let pageBytes = 1 << 20
 
     private enum Tag {
@@ -35,7 +37,7 @@ package enum KeyValueQuery: Hashable, Sendable {
     }
 }
 
-/// Some items of a ``KeyValueStore``, in an order that only the store knows.
+/// A page of items of a ``KeyValueStore``, in an order that is internal to the store.
 package struct KeyValuePage: Hashable, Sendable {
     package struct Entry: Hashable, Sendable {
         package let key: [UInt8]
@@ -49,7 +51,7 @@ package struct KeyValuePage: Hashable, Sendable {
 
     package internal(set) var entries: [Entry] = []
 
-    /// Whether there are none behind these.
+    /// Whether this is the last page.
     package internal(set) var isLast = true
 
     private enum Mark {
@@ -73,7 +75,7 @@ package struct KeyValuePage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Nil for what isn't the answer to a query for items.
+    /// Decodes the response to a query for items, or returns nil if it is malformed.
     package init?(_ answer: [UInt8]) {
         var reader = ByteReader(answer[...])
         guard let mark = reader.read(UInt8.self), mark <= Mark.last else { return nil }

@@ -1,7 +1,7 @@
 package import ClusterCore
 
 extension ServiceKind {
-    /// Key-value groups of users, served at `/v1/raft`.
+    /// The service for user-created key-value groups, served at `/v1/raft`.
     ///
     /// The name `maps` is stored on disk and cannot change.
     package static let raftKV = ServiceKind(

@@ -4,7 +4,7 @@ import WireFormat
 
 /// A replicated map of keys to bytes.
 ///
-/// Each entry has a version: the log index that last changed it, so that versions of a key only grow.
+/// The version of an entry is the log index of its last change, so the versions of a key only increase.
 package struct KeyValueStore: StateMachine {
     package struct Item: Hashable, Sendable {
         package var value: [UInt8]
@@ -19,13 +19,17 @@ package struct KeyValueStore: StateMachine {
     package static let keyBytesLimit = 4 << 10
     package static let valueBytesLimit = 1 << 20
 
-    /// Keys and values of a store; what would exceed it is refused.
+    /// The maximum total size of keys and values.
+    ///
+    /// A write that would exceed it is refused.
     package static let storeBytesLimit = 8 << 30
 
-    /// Outcomes that are kept for requests that come again.
+    /// The maximum number of outcomes that are kept for retried requests.
     package static let rememberedLimit = 16_384
 
-    /// The shards are copied one by one when they change while a snapshot is being written.
+    /// The number of shards.
+    ///
+    /// While a snapshot is being written, only the shards that change are copied.
     private static let shardCount = 256
     private static let rememberedPart: UInt8 = 1
     private static let fingerprintedPart: UInt8 = 2
@@ -34,7 +38,7 @@ package struct KeyValueStore: StateMachine {
     private var shards: [[[UInt8]: Item]]
     private var remembered = RememberedOutcomes()
 
-    /// Of all keys and values.
+    /// The total size of all keys and values.
     package private(set) var byteCount = 0
     package private(set) var count = 0
 
@@ -44,7 +48,9 @@ package struct KeyValueStore: StateMachine {
 
     package subscript(key: [UInt8]) -> Item? { self.shards[Self.shard(of: key)][key] }
 
-    /// FNV-1a: the same on every machine, which the standard library's hash isn't.
+    /// Returns the shard of a key.
+    ///
+    /// It uses FNV-1a, which, unlike the standard library's hash, is the same on every machine.
     private static func shard(of key: [UInt8]) -> Int {
         var hash: UInt32 = 2_166_136_261
         for byte in key { hash = (hash ^ UInt32(byte)) &* 16_777_619 }
@@ -89,7 +95,10 @@ package struct KeyValueStore: StateMachine {
         return .done(version: index.rawValue)
     }
 
-    /// Answers a ``KeyValueQuery``: with the version and the value behind it, or nothing; or with a ``KeyValuePage``.
+    /// Evaluates a ``KeyValueQuery``.
+    ///
+    /// A value query returns the version followed by the value, or no bytes if the key does not exist. An items query
+    /// returns a ``KeyValuePage``.
     package func answer(_ query: [UInt8]) -> [UInt8] {
         switch KeyValueQuery(query) {
         case .value(let key): self.answer(for: key)
@@ -106,7 +115,9 @@ package struct KeyValueStore: StateMachine {
         return writer.bytes
     }
 
-    /// Shard by shard, in each by key: a page sorts one shard, not the store.
+    /// Returns the page after a key.
+    ///
+    /// Items are ordered by shard and then by key, so a page does not sort the whole store.
     private func page(after last: [UInt8]?) -> KeyValuePage {
         var page = KeyValuePage()
         var byteCount = 0
@@ -127,7 +138,7 @@ package struct KeyValueStore: StateMachine {
         return page
     }
 
-    /// What ``answer(_:)`` returned for the value of a key.
+    /// Decodes the response of ``answer(_:)`` to a value query.
     package static func item(from answer: [UInt8]) -> Item? {
         var reader = ByteReader(answer[...])
         guard let version = reader.read(UInt64.self) else { return nil }

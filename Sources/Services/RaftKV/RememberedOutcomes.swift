@@ -13,14 +13,18 @@ struct RememberedOutcomes: Sendable {
     /// The request that used the key of each fingerprint.
     private var owners: [IdempotencyKey: IdempotencyKey] = [:]
 
-    /// In the order in which they came; a ring once it is full.
+    /// The requests in order of arrival.
+    ///
+    /// The array is used as a ring buffer once it is full.
     private var order: [IdempotencyKey] = []
     private var oldest = 0
 
+    /// Whether any entry has a fingerprint.
+    ///
     /// Earlier releases cannot read a snapshot with fingerprints.
     var hasFingerprints: Bool { !self.owners.isEmpty }
 
-    /// Returns the answer to a request that must not be executed, or nil if the request is new.
+    /// Returns the outcome of a request that must not be executed again, or nil if the request is new.
     subscript(request: IdempotencyKey, fingerprint: RequestFingerprint? = nil) -> KeyValueOutcome? {
         guard let fingerprint, let entry = self.owners[fingerprint.key].flatMap({ self.entries[$0] }) else {
             return self.entries[request]?.outcome

@@ -1,17 +1,19 @@
 internal import ConnectorKit
 
-/// Bytes of one resource, in order.
+/// A sequential reader of the bytes of one resource.
 protocol ByteSupply: ~Copyable {
     /// The position of the next byte in the (decompressed) resource.
     var position: Int64 { get }
 
-    /// Bytes of the file used up since the last call.
+    /// Returns the number of file bytes consumed since the last call.
     mutating func takeConsumed() -> Int64
 
-    /// Fills `buffer`; fewer bytes than it has room for, even none, mean the end of the resource.
+    /// Fills `buffer` and returns the number of bytes read.
+    ///
+    /// A short count, including 0, means the end of the resource.
     mutating func read(into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int
 
-    /// Checks that the file still is what it was when it was opened.
+    /// Checks that the file has not changed since it was opened.
     func verifyUnchanged() throws(ConnectorError)
 }
 
@@ -30,7 +32,7 @@ extension ByteSupply where Self: ~Copyable {
         return try self.read(count: Int(position - self.position)).reversed().prefix { $0 == 0 }.count
     }
 
-    /// Moves on to a position, by reading what is before it.
+    /// Advances to a position by reading and discarding the bytes before it.
     mutating func skip(to position: Int64, of path: String) throws(ConnectorError) {
         guard self.position < position else { return }
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 64 * 1_024, alignment: 64)

@@ -1,4 +1,4 @@
-/// How long the characters of an encoding are, so that one that can't be converted is skipped as a whole.
+/// The rules for character lengths in an encoding, so that a character that cannot be converted is skipped as a whole.
 enum CharacterFraming {
     case singleByte
     case shiftJIS
@@ -9,7 +9,7 @@ enum CharacterFraming {
     case eucTW
     case iso2022
 
-    /// `name` is the name of the encoding in the C library.
+    /// Creates the framing of an encoding from its name in the C library.
     init(_ name: String) {
         self =
             switch name {
@@ -26,9 +26,9 @@ enum CharacterFraming {
     /// The length of the longest character.
     static let lengthLimit = 4
 
-    /// The length of the invalid character at the start of `bytes`, which must not be empty.
+    /// Returns the length of the invalid character at the start of `bytes`, which must not be empty.
     ///
-    /// An ASCII byte that could be a separator, a quote or a line end is never part of it.
+    /// The character never includes an ASCII byte that could be a separator, a quote or a line end.
     func invalidLength(_ bytes: [UInt8]) -> Int {
         let lead = bytes[0]
         let length = { (most: Int, trail: ClosedRange<UInt8>) in
@@ -41,7 +41,7 @@ enum CharacterFraming {
         case (.eucJP, 0x8F): return length(3, 0xA1...0xFE)
         case (.eucTW, 0x8E): return length(4, 0xA1...0xFE)
         case (.eucJP, 0x8E), (.eucJP, 0xA1...0xFE), (.eucTW, 0xA1...0xFE): return length(2, 0xA1...0xFE)
-        // Such a byte is invalid only between the escape sequences that select pairs.
+        // Such a byte is invalid only between the escape sequences that select two-byte characters.
         case (.iso2022, 0x21...0x7E): return length(2, 0x21...0x7E)
         default: return 1
         }

@@ -1,15 +1,15 @@
 internal import Compression
 internal import ConnectorKit
 
-/// The bytes that a compressed file stands for.
+/// A reader of the decompressed bytes of a file.
 @safe
 struct CompressedSupply: ByteSupply, ~Copyable {
-    /// Compressed bytes read at a time.
+    /// The number of compressed bytes to read at a time.
     private static let inputLimit = 128 * 1_024
 
     private let file: OpenFile
 
-    /// Nil for a pipe, which has no state to go back to.
+    /// The status of the file when it was opened, or nil for a pipe, which has no status to compare.
     private let status: FileStatus?
     private var decompressor: StreamDecompressor
     private let input: UnsafeMutableRawBufferPointer
@@ -35,7 +35,7 @@ struct CompressedSupply: ByteSupply, ~Copyable {
         unsafe self.input.deallocate()
     }
 
-    /// The first decompressed bytes, which are delivered again.
+    /// Returns the first decompressed bytes without consuming them.
     mutating func peek(_ count: Int) throws(ConnectorError) -> [UInt8] {
         precondition(self.position == 0 && self.peeked.isEmpty, "nothing was read")
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 64)
@@ -61,7 +61,7 @@ struct CompressedSupply: ByteSupply, ~Copyable {
         return known + count
     }
 
-    /// Fills the buffer as far as there is something.
+    /// Decompresses until the buffer is full or the input ends.
     private mutating func decompress(into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         var produced = 0
         while produced < buffer.count {

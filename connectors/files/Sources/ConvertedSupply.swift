@@ -1,21 +1,25 @@
 internal import ConnectorKit
 private import Glibc
 
-/// The bytes of a resource in another encoding, as UTF-8; positions are those of the UTF-8.
+/// A reader that converts a resource from another encoding to UTF-8.
+///
+/// Positions refer to the UTF-8 bytes.
 @safe
 struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
-    /// Bytes read at a time.
+    /// The number of bytes to read at a time.
     private static var inputLimit: Int { 64 * 1_024 }
 
     private var origin: Origin
     private let converter: any TextConverter
     private let input: UnsafeMutableRawBufferPointer
 
-    /// What isn't converted yet.
+    /// The range of `input` that has not been converted yet.
     private var pending = 0..<0
     private var isAtEnd = false
 
-    /// Converted bytes that didn't fit where they were to go: there must be room for any character.
+    /// The converted bytes that did not fit in the caller's buffer.
+    ///
+    /// Conversion always needs space for a whole character.
     private var rest: [UInt8] = []
     private(set) var position: Int64 = 0
 
@@ -33,7 +37,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
 
     func verifyUnchanged() throws(ConnectorError) { try self.origin.verifyUnchanged() }
 
-    /// Room for some characters at the end of a buffer.
+    /// The size of the scratch buffer for converting a few characters near the end of the caller's buffer.
     private static var stepCount: Int { 64 }
 
     mutating func read(into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
@@ -64,7 +68,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
         return count
     }
 
-    /// - Returns: How many bytes there are now; 0 at the end.
+    /// Converts the next bytes and returns the number produced, which is 0 at the end of the resource.
     private mutating func convert(into room: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         while true {
             if !self.pending.isEmpty || self.isAtEnd {
@@ -79,7 +83,7 @@ struct ConvertedSupply<Origin: ByteSupply & ~Copyable>: ByteSupply, ~Copyable {
         }
     }
 
-    /// Reads on behind the beginning of a character, which goes to the front.
+    /// Moves any incomplete character to the front of the input buffer and reads more bytes after it.
     private mutating func refill() throws(ConnectorError) {
         let kept = self.pending.count
         if kept > 0, let base = unsafe self.input.baseAddress {

@@ -3,28 +3,31 @@ internal import CoreTypes
 private import Glibc
 internal import PathCalls
 
-/// How the parts of a stream are put into directories by the event time of their records, in UTC.
+/// The scheme that assigns the part files of a stream to directories by the event time of their records, in UTC.
 enum DatedDirectories: String, CaseIterable, Sendable {
-    /// `2026-03-01T14`
+    /// One directory per hour, such as `2026-03-01T14`.
     case hourly
-    /// `2026-03-01`
+    /// One directory per day, such as `2026-03-01`.
     case daily
 
-    /// Milliseconds of event time in one directory.
+    /// The span of event time that one directory covers, in milliseconds.
     private var size: Int64 { self == .hourly ? 3_600_000 : 86_400_000 }
 
-    /// Which directory a time belongs to: those of later times have larger numbers.
+    /// Returns the number of the directory for a time.
+    ///
+    /// Numbers increase with time.
     func number(of time: Int64) -> Int64 {
         let (quotient, remainder) = time.quotientAndRemainder(dividingBy: self.size)
         return remainder < 0 ? quotient - 1 : quotient
     }
 
-    /// The start of the directory, without what all directories have at the end: `:00:00Z`, and the hour in daily ones.
+    /// Returns the name of a directory, which is its start time without the constant suffix: `:00:00Z`, and also the
+    /// hour for daily directories.
     func name(_ number: Int64) -> String {
         String(Timestamp.text(number * self.size).dropLast(self == .hourly ? 7 : 10))
     }
 
-    /// Whether a directory of this name may be one.
+    /// Returns whether `name` has the form of a dated directory's name.
     static func isName(_ name: String) -> Bool {
         let digits = name.utf8.map { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) ? UInt8(ascii: "0") : $0 }
         let shape = String(decoding: digits, as: UTF8.self)
@@ -33,13 +36,14 @@ enum DatedDirectories: String, CaseIterable, Sendable {
 }
 
 extension OutputDirectory {
-    /// Between the directory and the name of a part in a run's own directory, which has no directories in it.
+    /// The separator between the directory name and the part name in a run's staging directory, which has no
+    /// subdirectories.
     private static let separator: Character = "@"
 
-    /// What a part that belongs into a directory is called in a run's own one.
+    /// Returns the name in a run's staging directory of a part that belongs in `directory`.
     static func stagedName(_ name: String, in directory: String) -> String { "\(directory)\(Self.separator)\(name)" }
 
-    /// Where a part belongs by its name in a run's own directory; nil where it is no part.
+    /// Returns the destination of a part from its staged name, or nil if the name is not that of a part.
     static func place(of stagedName: String) -> (directory: String?, name: String)? {
         let fields = stagedName.split(separator: Self.separator, omittingEmptySubsequences: false).map(String.init)
         guard let name = fields.last, Self.isOutput(name), fields.count <= 2 else { return nil }
@@ -47,7 +51,7 @@ extension OutputDirectory {
         return DatedDirectories.isName(fields[0]) ? (fields[0], name) : nil
     }
 
-    /// The dated directories that hold nothing but parts.
+    /// Returns the dated directories that contain only part files.
     func datedDirectories() throws(ConnectorError) -> [String] {
         var directories: [String] = []
         for name in try self.names() where DatedDirectories.isName(name) {
@@ -58,7 +62,7 @@ extension OutputDirectory {
         return directories
     }
 
-    /// Removes dated directories with the parts in them.
+    /// Removes the dated directories and their part files.
     func removeDated() throws(ConnectorError) {
         for directory in try self.datedDirectories() {
             let inner = OutputDirectory(path: self.file(directory))
@@ -69,7 +73,7 @@ extension OutputDirectory {
         }
     }
 
-    /// Makes a directory in it, unless it is there.
+    /// Creates a subdirectory unless it already exists.
     func makeDirectory(_ name: String) throws(ConnectorError) {
         guard PathCalls.makeDirectory(self.file(name), 0o777) == 0 || errno == EEXIST else {
             throw SystemFailure.last.error("create the directory '\(self.file(name))'")
@@ -77,12 +81,14 @@ extension OutputDirectory {
     }
 }
 
-/// Writes the parts of one subtask, for each epoch one or a few for each directory that gets something.
+/// Writes the part files of one subtask.
+///
+/// In each epoch it writes one or more parts for every directory that receives records.
 final class DatedStreamWriter: StreamWriter {
     private struct Draft {
         let path: String
         let directory: Int64
-        /// Nil where it is finished.
+        /// The writer, or nil once the part is finished.
         var part: PartWriter?
         var usedAt: Int
     }
@@ -97,7 +103,9 @@ final class DatedStreamWriter: StreamWriter {
     private var draftCount = 0
     private var useCount = 0
 
-    /// Parts that are open at once; beyond it the one that got nothing for longest is finished.
+    /// The maximum number of open parts.
+    ///
+    /// At the limit, the least recently used part is finished.
     private static let openLimit = 64
 
     init(root: String, stageName: String, subtask: Int, options: PathSinkOptions, directories: DatedDirectories) {
@@ -110,7 +118,7 @@ final class DatedStreamWriter: StreamWriter {
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         for index in first..<records.count {
-            // A typed error can't pass through the closure's rethrow.
+            // A typed error cannot be rethrown through the closure.
             let result = unsafe records.withRecord(index) { _, value, time in
                 Result { () throws(ConnectorError) in
                     guard let time, let value = unsafe value else {
@@ -176,7 +184,7 @@ final class DatedStreamWriter: StreamWriter {
             }
             tokens.append(token)
         }
-        // The checkpoint that is about to exist relies on the names.
+        // The upcoming checkpoint relies on the new names being durable.
         try OutputDirectory.synchronize(FileFinder.join(self.root, self.stageName))
         self.drafts.removeAll()
         self.open.removeAll()

@@ -3,15 +3,15 @@ internal import PathCalls
 
 /// The names in one directory.
 struct DirectoryListing {
-    /// Sorted, without `.` and `..`.
+    /// The sorted names, excluding `.` and `..`.
     let names: [String]
 
-    /// Those of them that aren't UTF-8, which a program couldn't say: what isn't a character is shown as one that says so.
+    /// The names that are not valid UTF-8, which a program cannot express.
+    ///
+    /// Invalid bytes are shown as the replacement character.
     let unsayable: Set<String>
 
-    /// Lists a directory.
-    ///
-    /// - Throws: It can't be read.
+    /// Lists a directory, and throws if it cannot be read.
     init(of path: String) throws(SystemFailure) {
         guard let directory = unsafe PathCalls.openDirectory(path) else { throw SystemFailure.last }
         defer { unsafe closedir(directory) }
@@ -36,7 +36,7 @@ struct DirectoryListing {
         self.unsayable = unsayable
     }
 
-    /// What the directory holds; nil where there is no directory.
+    /// Returns the listing of a directory, or nil if the directory does not exist.
     static func ifExists(_ path: String) throws(SystemFailure) -> DirectoryListing? {
         do {
             return try DirectoryListing(of: path)

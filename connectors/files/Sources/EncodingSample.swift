@@ -1,26 +1,27 @@
 internal import ConnectorKit
 
-/// Looks at samples of files for bytes that aren't UTF-8, so that a wrong encoding is told before results look strange.
+/// Samples files for invalid UTF-8, so that a wrong encoding is reported before it garbles the results.
 ///
-/// Only a few places are looked at: reading itself takes bytes as they are, which costs nothing.
+/// Only a few ranges are checked. Normal reading does not validate bytes, so it has no overhead.
 enum EncodingSample {
-    /// Files that are looked at, and bytes of each place in them.
+    /// The maximum number of files to sample, and the size of each sample.
     private static let fileLimit = 32
     private static let placeBytes = 64 * 1_024
 
-    /// Places of a file that is larger: its beginning, and others at the same distance.
+    /// The number of samples of a large file, evenly spaced from its start.
     private static let placeCount: Int64 = 4
 
     struct Finding: Equatable {
         let byte: UInt8
         let offset: Int64
 
-        /// Nil where that isn't known, because not all that is before it was looked at.
+        /// The line number, or nil if it is unknown because the preceding bytes were not all sampled.
         let line: Int?
     }
 
-    /// The first byte of a file that isn't UTF-8, in the places that are looked at; nil: none, or it can't be read, which
-    /// others report.
+    /// Returns the first invalid UTF-8 byte in the samples of a file.
+    ///
+    /// Returns nil if there is none or the file cannot be read, which is reported elsewhere.
     static func finding(in path: String, size: Int64) -> Finding? {
         guard let file = try? OpenFile(reading: path),
             let content = try? SplitOpening.content(of: file, encoding: nil), content.isPlain
@@ -42,17 +43,17 @@ enum EncodingSample {
         return nil
     }
 
-    /// The place of the first byte that isn't UTF-8.
+    /// Returns the index of the first byte that is not valid UTF-8.
     ///
-    /// The bytes may end in the middle of a character, and with `isCutBefore`
-    /// begin in one.
+    /// The bytes may end in the middle of a character. If `isCutBefore` is true, they may also start in the middle of
+    /// one.
     static func firstInvalid(in bytes: UnsafeRawBufferPointer, isCutBefore: Bool) -> Int? {
         var index = 0
         if isCutBefore {
             while index < min(3, bytes.count), unsafe bytes[index] & 0xC0 == 0x80 { index += 1 }
         }
         while index < bytes.count {
-            // Most text is ASCII: eight bytes at a time.
+            // Most text is ASCII, so check eight bytes at a time.
             while index + 8 <= bytes.count,
                 unsafe bytes.loadUnaligned(fromByteOffset: index, as: UInt64.self) & 0x8080_8080_8080_8080 == 0
             {
@@ -78,7 +79,7 @@ enum EncodingSample {
 }
 
 extension FilesSource {
-    /// What to tell of files that aren't UTF-8 though nobody says so; nil: nothing.
+    /// Returns a warning if some files are not UTF-8 and the program specifies no encoding, or nil otherwise.
     func encodingRemark(on files: [FileFinder.File], framing: Framing) -> String? {
         if case .whole = framing { return nil }
         guard self.encoding == nil else { return nil }
@@ -100,7 +101,7 @@ extension FilesSource {
 }
 
 extension EncodingSample {
-    /// Some files, from all over the list.
+    /// Returns a sample of files, spread evenly over the list.
     fileprivate static func chosen(of files: [FileFinder.File]) -> [FileFinder.File] {
         guard files.count > self.fileLimit else { return files }
         return (0..<self.fileLimit).map { files[$0 * files.count / self.fileLimit] }

@@ -1,34 +1,40 @@
 internal import Compression
 internal import ConnectorKit
 
-/// What a file holds, by its first bytes; its name says nothing, but for files that were cut.
+/// The kind of content in a file, detected from its first bytes.
+///
+/// The file name is generally ignored, except for truncated files.
 enum FileContent {
-    /// Bytes in which a line ends with a newline.
+    /// Bytes in which each line ends with a newline byte.
     case plain
     case compressed(CompressionFormat)
     /// Text that must be converted.
     case encoded(TextEncoding)
     case foreign(ForeignFormat)
 
-    /// How many of a file's first bytes say what it is: a tar archive says so behind the name of its first file.
+    /// The number of leading bytes needed to detect a format.
+    ///
+    /// The signature of a tar archive follows the name of its first file.
     static let headLength = 512
 
+    /// Detects the kind of content.
+    ///
     /// - Parameters:
-    ///   - head: The first bytes, all where there are fewer than ``headLength``.
-    ///   - fileName: To tell what is left of a compressed file from text.
-    ///   - encoding: What the program says.
+    ///   - head: The first ``headLength`` bytes, or the whole file if it is shorter.
+    ///   - fileName: The name, which distinguishes a truncated compressed file from text.
+    ///   - encoding: The encoding that the program specifies, if any.
     init(head: UnsafeRawBufferPointer, fileName: String, encoding: TextEncoding?) {
         if unsafe Self.isSurelyText(head) {
             self = encoding.map { $0.isPlain ? .plain : .encoded($0) } ?? .plain
             return
         }
         if let format = unsafe CompressionFormat(sniffing: head) {
-            // Both formats may begin with a skippable frame, which can be longer than the head.
+            // Both formats may start with a skippable frame, which can be longer than the head.
             let isLz4 = format == .zstd && (unsafe head[0] != 0x28) && CompressionFormat(fileName: fileName) == .lz4
             self = .compressed(isLz4 ? .lz4 : format)
             return
         }
-        // What a broken transfer leaves of a compressed file is no text.
+        // A compressed file that was truncated by a failed transfer must not be read as text.
         if let named = CompressionFormat(fileName: fileName), unsafe named.isBegun(by: head) {
             self = .compressed(named)
             return
@@ -37,7 +43,7 @@ enum FileContent {
         if let format = ForeignFormat(bytes, fileName: fileName) {
             self = .foreign(format)
         } else if let marked = TextEncoding(mark: bytes) {
-            // The mark knows better than the program.
+            // A byte order mark overrides the encoding that the program specifies.
             self = .encoded(marked)
         } else if let encoding {
             self = encoding.isPlain ? .plain : .encoded(encoding)
@@ -48,10 +54,11 @@ enum FileContent {
 }
 
 extension FileContent {
-    /// Whether there are only letters of ASCII, and not those by which a format is known: most files are so, and there may be
-    /// very many.
+    /// Returns whether the head is plain ASCII and cannot be the signature of a format.
+    ///
+    /// This fast path covers most files, of which there may be very many.
     private static func isSurelyText(_ head: UnsafeRawBufferPointer) -> Bool {
-        // Fewer may be left of a compressed file.
+        // A shorter head may be the remainder of a compressed file.
         guard head.count > 3 else { return false }
         let first = unsafe head[0]
         guard first != UInt8(ascii: "B"), first != UInt8(ascii: "%") else { return false }
@@ -61,6 +68,6 @@ extension FileContent {
         return true
     }
 
-    /// Whether the file can be read from the middle.
+    /// Whether reading can start in the middle of the file.
     var isPlain: Bool { if case .plain = self { true } else { false } }
 }

@@ -1,14 +1,14 @@
 internal import ConnectorKit
 
-/// Finds the files that patterns name.
+/// Finds the files that match patterns.
 ///
-/// A directory that a pattern names in words stands for the files in it, and in the directories below it unless
-/// `isRecursive` is false; hidden names and those beginning with `_` are left out. A directory that only a wildcard
-/// matches is passed over unless `isRecursive` is true. Symbolic links to files are followed; those to directories
-/// only where a pattern names them, so that a loop of links ends.
+/// A directory that a pattern names literally expands to its files and, unless `isRecursive` is false, to those of its
+/// subdirectories. Hidden names and names that start with `_` are skipped. A directory that only a wildcard matches is
+/// skipped unless `isRecursive` is true. Symbolic links to files are followed. Links to directories are followed only
+/// if a pattern names them, so that a cycle of links terminates.
 ///
-/// Files are known by their identity: one that is found under several names, through symbolic links, detours or patterns
-/// that overlap, is read once, under the name that was found first. Hard links are files of their own.
+/// Files are deduplicated by identity. A file that is found under several names, through symbolic links, indirect paths
+/// or overlapping patterns, is read once, under the first name found. Hard links are treated as separate files.
 struct FileFinder {
     struct File: Hashable, Sendable {
         let path: String
@@ -19,18 +19,18 @@ struct FileFinder {
         var isPipe = false
     }
 
-    /// How many files one source may have.
+    /// The maximum number of files in one source.
     static let fileLimit = 4_000_000
 
-    /// How deep directories may lie in each other.
+    /// The maximum nesting depth of directories.
     static let depthLimit = 128
 
     let isRecursive: Bool?
 
-    /// Whether one file for each pattern is enough.
+    /// Whether the search stops at the first file of each pattern.
     private var isProbe = false
 
-    /// Whether files may come and go while it looks.
+    /// Whether files may appear and disappear during the search.
     private var isFollowing = false
 
     /// Whether a pipe that is named without wildcards is listed; otherwise it is an error.
@@ -40,13 +40,13 @@ struct FileFinder {
     private var passedOver: [String] = []
     private var remarks: [String] = []
 
-    /// What the pattern at hand found, those included that were found before.
+    /// The number of files that the current pattern matched, including files found earlier.
     private var foundCount = 0
 
-    /// Directories in which it found nothing.
+    /// The directories in which the current pattern found no files.
     private var emptyDirectories: [String] = []
 
-    /// The first other name of a file that was found before, and that of the file.
+    /// The first duplicate name that was found for a file, and the name under which the file is read.
     private var firstAlias: (name: String, first: String)?
     private var aliasCount = 0
 
@@ -54,13 +54,14 @@ struct FileFinder {
         self.isRecursive = isRecursive
     }
 
-    /// - Returns: All files of all patterns, sorted by path, each once.
-    /// - Throws: A pattern matches nothing, or something can't be read.
+    /// Returns the files of all patterns, sorted by path and without duplicates.
+    ///
+    /// Throws if a pattern matches nothing or a path cannot be read.
     static func files(of patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> [File] {
         try self.find(patterns, isRecursive: isRecursive).files
     }
 
-    /// As ``files(of:isRecursive:)``, with what people should know of what was left out.
+    /// Returns the same files as ``files(of:isRecursive:)``, with warnings about anything that was skipped.
     static func find(
         _ patterns: [String],
         isRecursive: Bool?,
@@ -75,7 +76,7 @@ struct FileFinder {
         var unique: [File] = []
         unique.reserveCapacity(finder.files.count)
         for file in finder.files {
-            // Names that only look the same are different ones to the system, and equal texts to Swift.
+            // Swift treats canonically equivalent names as equal, but the file system treats them as different.
             if let last = unique.last?.path, last == file.path, last.utf8.elementsEqual(file.path.utf8) { continue }
             unique.append(file)
         }
@@ -84,7 +85,9 @@ struct FileFinder {
         return (unique, finder.remarks + IncompleteOutput.warnings(about: unique.lazy.map(\.path)))
     }
 
-    /// Why a pattern finds no file; nil where each finds one: it looks no further then.
+    /// Returns the reason why a pattern matches no file, or nil if every pattern matches one.
+    ///
+    /// The search stops at each pattern's first file.
     static func missing(_ patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> String? {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isProbe = true
@@ -94,7 +97,7 @@ struct FileFinder {
         return nil
     }
 
-    /// One file of each of the first patterns, as far as there are some that can be read.
+    /// Returns one readable file, if there is one, for each of the first few patterns.
     static func samples(of patterns: [String], isRecursive: Bool?) -> [File] {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isProbe = true
@@ -104,7 +107,7 @@ struct FileFinder {
 
     private static let sampleLimit = 8
 
-    /// The files that there are at the moment, which may be none.
+    /// Returns the files that currently exist, which may be none.
     static func present(_ patterns: [String], isRecursive: Bool?) throws(ConnectorError) -> [File] {
         var finder = FileFinder(isRecursive: isRecursive)
         finder.isFollowing = true
@@ -114,7 +117,7 @@ struct FileFinder {
 
     private var isDone: Bool { self.isProbe && self.foundCount > 0 }
 
-    /// Checks that no part files are those of output that isn't complete.
+    /// Checks that no part file belongs to an incomplete output.
     private static func checkAreWhole(_ files: [File]) throws(ConnectorError) {
         var checked: String?
         for file in files {
@@ -122,7 +125,7 @@ struct FileFinder {
             let name = slash.map { file.path[file.path.index(after: $0)...] } ?? file.path[...]
             guard name.hasPrefix(OutputDirectory.partPrefix) else { continue }
             let directory = slash.map { $0 == file.path.startIndex ? "/" : String(file.path[..<$0]) } ?? "."
-            // Files of one directory come behind one another.
+            // The files of one directory are consecutive.
             guard directory != checked else { continue }
             checked = directory
             try OutputDirectory(path: directory).checkIsNoOpenCommit()
@@ -134,7 +137,9 @@ struct FileFinder {
         self.notePassedOver(text)
     }
 
-    /// - Returns: Why nothing was found; nil where something was.
+    /// Finds the files of one pattern.
+    ///
+    /// Returns the reason if there are none, or nil otherwise.
     private mutating func look(for text: String) throws(ConnectorError) -> String? {
         self.foundCount = 0
         self.passedOver = []
@@ -162,7 +167,7 @@ struct FileFinder {
         )
     }
 
-    /// A program that says `:recursive false` knows what it leaves out.
+    /// Warns about skipped directories, unless the program sets `:recursive` explicitly.
     private mutating func notePassedOver(_ pattern: String) {
         guard self.isRecursive == nil, let directory = self.passedOver.first else { return }
         let count = self.passedOver.count
@@ -221,7 +226,7 @@ struct FileFinder {
         }
     }
 
-    /// Says why a file that is there can't be read.
+    /// Throws an error that explains why an existing file cannot be read.
     static func checkReadable(_ path: String) throws(ConnectorError) {
         do {
             try FileStatus.checkReadable(path)
@@ -230,7 +235,9 @@ struct FileFinder {
         }
     }
 
-    /// `known`: What is known of the path itself.
+    /// Adds a file or directory.
+    ///
+    /// `known` is the status of the path itself, if it is already available.
     private mutating func add(
         _ path: String,
         isNamed: Bool,
@@ -240,7 +247,7 @@ struct FileFinder {
         let status: FileStatus
         do {
             if let known, known.kind == .file { status = known } else { status = try FileStatus(of: path) }
-            // Who follows files looks at all of them again and again, and finds out about new ones by reading them.
+            // When following, all files are scanned repeatedly, and an unreadable new file is detected when it is read.
             if status.kind == .file, !self.isFollowing { try FileStatus.checkReadable(path) }
         } catch {
             if self.isFollowing, error.isAbsence { return }
@@ -267,14 +274,14 @@ struct FileFinder {
             }
             try self.add(status, as: path)
         case .symbolicLink, .pipe, .other:
-            // Waiting in a directory for sockets and pipes is nobody's wish; one that is named is a mistake.
+            // Sockets and pipes inside a directory are skipped, but naming one explicitly is an error.
             guard isNamed else { return }
             let message = "can't read '\(path)': it is neither a file nor a directory; name a regular file"
             throw ConnectorError(.user, retry: .never, message)
         }
     }
 
-    /// Adds a file unless it was found before.
+    /// Adds a file unless it has already been found.
     private mutating func add(_ status: FileStatus, as name: String) throws(ConnectorError) {
         self.foundCount += 1
         if var identity = status.identity {
@@ -314,7 +321,9 @@ struct FileFinder {
         }
     }
 
-    /// Adds what a link points to if that is a file; a link to nowhere is reported.
+    /// Adds the target of a link if it is a file.
+    ///
+    /// A dangling link is reported as an error.
     private mutating func addLinked(_ path: String, depth: Int) throws(ConnectorError) {
         if try Self.status(path)?.kind == .directory { return }
         try self.add(path, isNamed: false, depth: depth)
@@ -329,7 +338,7 @@ extension FileFinder {
         return directory.hasSuffix("/") ? directory + name : directory + "/" + name
     }
 
-    /// Without empty components and `.`, so that one file has one name.
+    /// Removes empty and `.` components from a path, so that one file has one name.
     static func normalised(_ path: String) -> String {
         let names = path.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
         if path.hasPrefix("/") { return "/" + names }
@@ -344,7 +353,7 @@ extension FileFinder {
         }
     }
 
-    /// The names in a directory that are wanted.
+    /// Returns the names in a directory that satisfy `isWanted`.
     private static func names(
         _ directory: String,
         where isWanted: (String) -> Bool
@@ -389,14 +398,14 @@ extension FileFinder {
         return "no file matches '\(pattern)': \(Self.nearest(to: pattern)); check the path"
     }
 
-    /// How far the directories of a pattern exist.
+    /// Describes the deepest existing directory of a pattern, for an error message.
     private static func nearest(to text: String) -> String {
         let pattern = GlobPattern(text)
         var directory = pattern.isAbsolute ? "/" : ""
         for component in pattern.components.dropLast() {
             guard case .literal(let name) = component else { break }
             let next = self.join(directory, name)
-            // What can't be looked at isn't the nearest one either.
+            // An inaccessible path is treated as missing.
             guard (try? FileStatus(of: next))?.kind == .directory else {
                 return
                     "'\(next)' isn't a directory; the nearest existing one is '\(directory.isEmpty ? "." : directory)'"

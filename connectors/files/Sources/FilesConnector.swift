@@ -1,7 +1,9 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Files and directories: `distributed-files` reads them, `distributed-path` writes them; `stdin` reads what is piped in.
+/// The connector for files and directories.
+///
+/// `distributed-files` reads them, `distributed-path` writes them, and `stdin` reads standard input.
 public struct FilesConnector: ConnectorFactory {
     public let declarations = [
         Self.files(
@@ -69,7 +71,7 @@ public struct FilesConnector: ConnectorFactory {
     public init() {}
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
-        // Only streams may follow files; whoever else is given such a source says so.
+        // Only streams may follow files. Any other job that receives such a source reports an error.
         let role: ConnectorRole =
             call.options["follow"] == nil && call.options["from"] == nil ? .batchSource : .streamSource
         guard try self.accepts(call, as: role) else { return nil }
@@ -100,7 +102,7 @@ public struct FilesConnector: ConnectorFactory {
         )
     }
 
-    /// Where records end in what comes bit by bit.
+    /// Returns the rule for finding the ends of records in input that arrives incrementally.
     private static func recordEnds(of call: ConnectorSettings) -> RecordEnds {
         switch call.text("format") {
         case "json": return .json
@@ -122,7 +124,9 @@ public struct FilesConnector: ConnectorFactory {
         return PathStreamSink(path: FileFinder.normalised(path), options: Self.options(of: call))
     }
 
-    /// Sorting and formatting are the engine's.
+    /// Returns the options of the sink.
+    ///
+    /// The engine handles sorting and formatting.
     private static func options(of call: ConnectorSettings) -> PathSinkOptions {
         PathSinkOptions(
             replacesOutput: call.boolean("overwrite") ?? false,

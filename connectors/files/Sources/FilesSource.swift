@@ -1,17 +1,17 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Files of a local or mounted file system: `distributed-files`.
+/// The `distributed-files` source, which reads files from a local or mounted file system.
 public struct FilesSource: Source {
     let patterns: [String]
 
-    /// Whether directories stand for all that lies below them; nil where the program says nothing.
+    /// Whether directories are read recursively, or nil if the program does not specify it.
     let isRecursive: Bool?
 
-    /// How characters are written; nil where the program doesn't say.
+    /// The character encoding, or nil if the program does not specify one.
     var encoding: TextEncoding?
 
-    /// Whether records have the fields that folders are called after: `day=2024-03-05/`.
+    /// Whether records receive fields from directory names such as `day=2024-03-05/`.
     var readsFolders = false
 
     /// Whether paths may name pipes, and how a stream finds the ends of records in one.
@@ -60,7 +60,7 @@ public struct FilesSource: Source {
     }
 
     public func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
-        // What was listed by a node that didn't know of the encoding may be cut, which conversion doesn't bear.
+        // A node that did not know the encoding may have split the file, but conversion needs the whole file.
         let isCut = split.end != nil && split.start > 0
         if isCut, let encoding = self.encoding, !encoding.isPlain {
             return EmptyReader(bytes: split.weightBytes)
@@ -78,7 +78,7 @@ public struct FilesSource: Source {
         var count: Int64 = 1
         var isWhole = self.encoding?.isPlain == false
         if case .lines = framing, file.size > targetBytes, !isWhole {
-            // Small files are one split anyway: only for large ones it matters now what is in them.
+            // A small file is always one split, so only the content of large files needs to be checked here.
             isWhole = try !SplitOpening.isPlain(file.path)
             if !isWhole { count = (file.size - 1) / targetBytes + 1 }
         }
@@ -90,7 +90,7 @@ public struct FilesSource: Source {
                     id: SplitID(rawValue: splits.count),
                     resource: file.path,
                     start: start,
-                    // One without a size may have content nevertheless, and can't be cut.
+                    // A file that reports size 0 may still have content, and cannot be split.
                     end: isWhole || file.size == 0 ? nil : end,
                     weightBytes: end - start
                 )
@@ -98,18 +98,18 @@ public struct FilesSource: Source {
         }
     }
 
-    /// Where the split `index` of `count` about equal ones begins.
+    /// Returns the start offset of split `index` out of `count` splits of about equal size.
     private static func edge(_ index: Int64, of count: Int64, size: Int64) -> Int64 {
         let (quotient, remainder) = size.quotientAndRemainder(dividingBy: count)
         return quotient * index + min(index, remainder)
     }
 }
 
-/// Reads a split in which no line begins.
+/// A reader for a split in which no line starts.
 final class EmptyReader: SourceReader {
     private var uncounted: Int64
 
-    /// `bytes`: Of the split.
+    /// Creates a reader that reports `bytes`, the size of the split, as consumed.
     init(bytes: Int64) {
         self.uncounted = bytes
     }

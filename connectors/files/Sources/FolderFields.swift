@@ -1,11 +1,13 @@
 internal import ConnectorKit
 
-/// Fields that are written as folders: `day=2024-03-05/country=de/`, as Hive, Spark and DuckDB have them.
+/// Fields encoded in directory names, such as `day=2024-03-05/country=de/`, as Hive, Spark and DuckDB write them.
 enum FolderFields {
-    /// Stands for no value.
+    /// The placeholder for a missing value.
     private static let nothing = "__HIVE_DEFAULT_PARTITION__"
 
-    /// The fields of a file, the outermost first; of several with one name, the innermost is used.
+    /// Returns the fields of a file, outermost first.
+    ///
+    /// If several have the same name, the innermost is used.
     static func place(of path: String) -> SplitPlace {
         var fields: [SplitPlace.Field] = []
         for folder in path.utf8.split(separator: UInt8(ascii: "/")).dropLast() {
@@ -20,7 +22,7 @@ enum FolderFields {
         return place
     }
 
-    /// What can't stand in the name of a folder is written as `%2F`.
+    /// Decodes escapes such as `%2F`, which represent characters that cannot appear in a directory name.
     private static func unescaped(_ text: Substring.UTF8View) -> String {
         let bytes = Array(text)
         var result: [UInt8] = []

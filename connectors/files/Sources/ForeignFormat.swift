@@ -1,15 +1,13 @@
 internal import Compression
 internal import ConnectorKit
 
-/// Formats that aren't text and that Weir doesn't read, with what makes text of them.
+/// The binary formats that Weir does not read, with advice on converting each to text.
 enum ForeignFormat: CaseIterable {
     case tar, spreadsheet, openDocument, zip, sevenZip, rar
     case parquet, orc, avro, arrow, sequenceFile, hdf5, sqlite
     case pdf, oldOffice, compress, lzma, lzip, lzop, legacyLz4, zlib, snappy, image, program
 
-    /// Recognises a format by the first bytes of a file.
-    ///
-    /// - Returns: Nil where it may be text.
+    /// Detects a format from the first bytes of a file, or returns nil if the file may be text.
     init?(_ head: [UInt8], fileName: String) {
         guard let format = Self.allCases.first(where: { $0.matches(head, fileName) }) else { return nil }
         self = format
@@ -55,12 +53,14 @@ enum ForeignFormat: CaseIterable {
 
     private static func has(_ bytes: [UInt8], in head: [UInt8]) -> Bool { head.starts(with: bytes) }
 
-    /// Whether there is a byte that no text has: letters alone might begin one.
+    /// Returns whether the head contains a byte that never occurs in text.
+    ///
+    /// A signature of letters alone could also be the start of a text file.
     private static func hasControlByte(_ head: [UInt8]) -> Bool {
         head.contains { $0 < 0x09 }
     }
 
-    /// What it is, as in "it is a tar archive".
+    /// A description that completes the sentence "it is …", such as "a tar archive".
     private var noun: String {
         switch self {
         case .tar: "a tar archive"
@@ -90,7 +90,9 @@ enum ForeignFormat: CaseIterable {
         }
     }
 
-    /// What to do about it; `name` is that of the file, as a shell takes it.
+    /// Returns advice on converting the file.
+    ///
+    /// `name` is the file name, quoted for a shell.
     private func advice(_ name: String) -> String {
         switch self {
         case .tar: "unpack it with `tar xf \(name)` and name the files that come out"
@@ -121,7 +123,9 @@ enum ForeignFormat: CaseIterable {
         }
     }
 
-    /// Why a file can't be read; `compression` is what it is packed in.
+    /// Returns the error that explains why a file cannot be read.
+    ///
+    /// `compression` is the format that it is compressed with, if any.
     func error(_ path: String, in compression: String?) -> ConnectorError {
         let packed = compression.map { " (within \($0))" } ?? ""
         let name = "'" + path.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#) + "'"

@@ -1,17 +1,17 @@
 internal import ConnectorKit
 private import Glibc
 
-/// Cuts the bytes of one split into blocks as the framing wants them.
+/// Divides the bytes of one split into blocks according to the framing.
 @safe
 final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     private var supply: Supply
     private let path: String
     private let framing: Framing
 
-    /// The first position that no longer belongs to the split; `Int64.max` where the resource's end is the split's.
+    /// The first position after the split, or `Int64.max` if the split extends to the end of the resource.
     private let end: Int64
 
-    /// The bytes behind the last delivered line end: the beginning of the next block.
+    /// The bytes after the last delivered line, which start the next block.
     private var carry: [UInt8] = []
     private var isDone = false
 
@@ -24,12 +24,16 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
     private var isNearHole = false
     private static var nearHoleBytes: Int { 4 << 10 }
 
-    /// Memory for carried bytes that is kept from block to block: what a long line needed beyond is given back.
+    /// The maximum capacity of `carry` that is kept between blocks.
+    ///
+    /// Extra memory needed for a long line is released.
     private static var keptCarryBytes: Int { 1 << 20 }
 
     private var blanker: HoleBlanker
 
-    /// The supply stands at the first byte to deliver, directly after `precedingZeros` zeros.
+    /// Creates a reader.
+    ///
+    /// The supply must be positioned at the first byte to deliver, directly after `precedingZeros` zeros.
     init(_ supply: consuming Supply, path: String, framing: Framing, end: Int64, precedingZeros: Int = 0) {
         self.blanker = HoleBlanker(precedingZeros: precedingZeros)
         self.supply = supply
@@ -72,7 +76,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
 
     private func readWhole(into block: SourceBlock, limit: Int) throws(ConnectorError) {
         block.position = 0
-        // One byte more than the limit, which shows that there is too much.
+        // Read one byte more than the limit to detect an oversized file.
         let most = limit &+ 1 > limit ? limit + 1 : limit
         var filled = 0
         while true {
@@ -86,10 +90,10 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         self.isDone = true
     }
 
-    /// Delivers whole lines, at least one.
+    /// Delivers one or more complete lines.
     ///
-    /// The block is never filled with more than a line of `limit` bytes and its end, so that no line in it can be
-    /// longer, without looking at each.
+    /// The block never holds more than `limit` bytes plus a newline, which enforces the limit without measuring each
+    /// line.
     private func readLines(into block: SourceBlock, limit: Int) throws(ConnectorError) {
         let most = limit &+ 1 > limit ? limit + 1 : limit
         if self.isInOversizedLine { try self.skipRestOfLine(using: block) }
@@ -121,7 +125,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
                 return self.deliver(cut, of: block, filled: filled)
             }
             if let hole {
-                // A hole ends the line that it interrupts. The line after it counts as beginning where the hole does.
+                // A hole ends the line that it interrupts. The next line is considered to start where the hole starts.
                 self.isDone = block.position + Int64(hole) >= self.end
                 return self.deliver(hole, of: block, filled: filled)
             }
@@ -145,7 +149,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         return unsafe ZeroHole.first(in: block.base, from: from, to: to)
     }
 
-    /// Removes the hole at the beginning of a block, reading as far as it reaches, and returns how many bytes remain.
+    /// Removes the hole at the start of a block, reading to its end, and returns the number of bytes that remain.
     private func skipHole(in block: SourceBlock, filled: Int) throws(ConnectorError) -> Int {
         var filled = filled
         var room = filled
@@ -190,7 +194,7 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         }
     }
 
-    /// What some programs write in front of UTF-8: no part of the first line.
+    /// The UTF-8 byte order mark, which some programs write and which is not part of the first line.
     private static var mark: [UInt8] { [0xEF, 0xBB, 0xBF] }
 
     /// Removes a byte order mark at the beginning of a resource.
@@ -204,15 +208,17 @@ final class FramedReader<Supply: ByteSupply & ~Copyable>: SourceReader {
         return true
     }
 
-    /// How much to read at most: near the split's end not a whole block, because the rest belongs to others.
+    /// Returns the maximum number of bytes to read.
+    ///
+    /// Near the end of the split this is less than a block, because the rest belongs to other splits.
     private func wanted(_ room: Int, from position: Int64) -> Int {
         guard self.end != Int64.max else { return room }
-        // Most lines that reach over the edge end soon; one that doesn't is read in larger steps.
+        // Most lines that cross the boundary end soon. A longer one is read in larger steps.
         let overhang: Int64 = position < self.end ? 4 * 1_024 : 256 * 1_024
         return Int(min(Int64(room), max(self.end - position, 0) + overhang))
     }
 
-    /// How many of `to` bytes are whole lines of the split; nil where not even one line is complete.
+    /// Returns how many of the first `to` bytes form complete lines of the split, or nil if no line is complete.
     private func cut(_ block: SourceBlock, start: Int64, from: Int, to: Int, isAtEnd: Bool) -> Int? {
         let memory = unsafe UnsafeRawPointer(block.base)
         if start + Int64(to) >= self.end {

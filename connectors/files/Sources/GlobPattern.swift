@@ -1,15 +1,16 @@
-/// A path with wildcards, taken apart at its slashes.
+/// A path with wildcards, split at its slashes.
 ///
-/// | written  | matches                                                                    |
+/// | pattern  | matches                                                                    |
 /// | -------- | -------------------------------------------------------------------------- |
-/// | `*`      | any characters of one name, also none                                      |
+/// | `*`      | zero or more characters within one name                                    |
 /// | `?`      | one character                                                              |
-/// | `[a-z_]` | one character of the set; `[!a-z]` or `[^a-z]` one that isn't in it        |
-/// | `**`     | as a whole name: any number of directories, also none                      |
-/// | `\x`     | the character x itself                                                     |
+/// | `[a-z_]` | one character in the set; `[!a-z]` or `[^a-z]` matches one not in it       |
+/// | `**`     | zero or more directories, if it is a whole component                       |
+/// | `\x`     | the literal character x                                                    |
 ///
-/// A wildcard at the start of a name matches neither `.` nor `_`: hidden files, and what jobs leave beside their
-/// output (`_SUCCESS`). A pattern that begins with them says so.
+/// A wildcard at the start of a name matches neither `.` nor `_`, which excludes hidden files and the marker files of
+/// jobs
+/// (`_SUCCESS`). To match such a name, start the pattern with that character.
 struct GlobPattern: Hashable, Sendable {
     enum Component: Hashable, Sendable {
         case literal(String)
@@ -61,7 +62,7 @@ struct GlobPattern: Hashable, Sendable {
                     tokens.append(set)
                     index = next
                 } else {
-                    // As in a shell, a bracket that nothing closes is a character.
+                    // As in a shell, an unclosed bracket is a literal character.
                     tokens.append(.character(scalar))
                 }
             case "\\" where index < scalars.count:
@@ -74,7 +75,7 @@ struct GlobPattern: Hashable, Sendable {
         return tokens
     }
 
-    /// Reads a set from behind its opening bracket.
+    /// Parses a character set, starting after its opening bracket.
     private static func set(_ scalars: [Unicode.Scalar], from start: Int) -> (Token, next: Int)? {
         var index = start
         let isNegated = index < scalars.count && (scalars[index] == "!" || scalars[index] == "^")
@@ -98,14 +99,14 @@ struct GlobPattern: Hashable, Sendable {
 }
 
 extension GlobPattern {
-    /// Whether a name stays out of sight unless a pattern spells its first character.
+    /// Returns whether a name is hidden, so that only a pattern with its literal first character matches it.
     static func isHidden(_ name: String) -> Bool {
         name.hasPrefix(".") || name.hasPrefix("_")
     }
 
-    /// Whether a name matches the tokens of one component.
+    /// Returns whether a name matches the tokens of one component.
     ///
-    /// - Complexity: O(tokens × characters): a star is only ever widened, never tried again.
+    /// - Complexity: O(tokens × characters), because only the most recent star is extended on a mismatch.
     static func matches(_ name: String, _ tokens: [Token]) -> Bool {
         if self.isHidden(name) {
             guard case .character? = tokens.first else { return false }

@@ -1,8 +1,8 @@
 private import Glibc
 
-/// Replaces the holes in consecutive blocks by newlines, which CSV and JSON ignore.
+/// Replaces the holes in consecutive blocks with newlines, which CSV and JSON ignore.
 ///
-/// Positions stay valid, and the result does not depend on where blocks or splits are cut.
+/// Positions stay valid, and the result does not depend on the boundaries of blocks or splits.
 struct HoleBlanker {
     /// The number of zeros directly before the next block.
     private var precedingZeros: Int64
@@ -11,7 +11,9 @@ struct HoleBlanker {
         self.precedingZeros = Int64(precedingZeros)
     }
 
-    /// `followingZeros` is the number of zeros directly after the block, counted up to ``ZeroHole/minimum``.
+    /// Replaces the holes in one block.
+    ///
+    /// `followingZeros` is the number of zeros directly after it, counted up to ``ZeroHole/minimum``.
     mutating func blank(_ memory: UnsafeMutableRawPointer, count: Int, at position: Int64, followingZeros: Int) {
         let leading = unsafe ZeroHole.end(in: memory, from: 0, to: count)
         let firstRun = self.precedingZeros + Int64(leading) + Int64(leading == count ? followingZeros : 0)

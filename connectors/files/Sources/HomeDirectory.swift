@@ -1,9 +1,9 @@
 internal import ConnectorKit
 private import Glibc
 
-/// The home directory of whoever runs the process.
+/// The home directory of the user who runs the process.
 enum HomeDirectory {
-    /// Nil where HOME isn't set.
+    /// The value of `HOME`, or nil if it is not set.
     static var path: String? {
         guard let value = unsafe getenv("HOME") else { return nil }
         let text = unsafe String(cString: value)
@@ -12,7 +12,7 @@ enum HomeDirectory {
 }
 
 extension ArgumentsDeclaration {
-    /// Paths of this machine.
+    /// Declares arguments that are local paths.
     static func paths(_ noun: String, count: ClosedRange<Int>) -> ArgumentsDeclaration {
         ArgumentsDeclaration(noun, count: count) { text, _ in
             LocalPath.problem(with: text, home: HomeDirectory.path)
@@ -21,6 +21,6 @@ extension ArgumentsDeclaration {
 }
 
 extension ConnectorSettings {
-    /// The paths among the arguments, as this machine has them.
+    /// The arguments, resolved as paths on this machine.
     var paths: [String] { self.texts.map { LocalPath.resolved($0, home: HomeDirectory.path) } }
 }

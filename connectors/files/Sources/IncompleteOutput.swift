@@ -1,12 +1,13 @@
 /// Finds the directories among the input of a job that hold incomplete output of another job.
 enum IncompleteOutput {
-    /// The most directories that get a warning of their own.
+    /// The maximum number of directories that get their own warning.
     private static let warningLimit = 5
 
-    /// The start of `_SUCCESS`, which has the number of parts before their names.
+    /// The number of bytes to read from `_SUCCESS`, in which the part count precedes the part names.
     private static let summaryBytes = 256
 
-    /// Returns a warning for each directory whose part files have no `_SUCCESS`, or are fewer than it counts.
+    /// Returns a warning for each directory that has part files but no `_SUCCESS`, or fewer part files than `_SUCCESS`
+    /// lists.
     static func warnings(about paths: some Sequence<String>) -> [String] {
         var checked: Set<String> = []
         var warnings: [String] = []
@@ -58,7 +59,8 @@ enum IncompleteOutput {
         return summary.split(separator: ",").first { $0.hasPrefix(prefix) }.flatMap { Int($0.dropFirst(prefix.count)) }
     }
 
-    /// Whether Weir names files like this: `part-00000`, or `part-00000-00000012` for a stream, and an extension.
+    /// Returns whether a name has the form of a Weir part file: `part-00000`, or `part-00000-00000012` for a stream,
+    /// with an optional extension.
     private static func isPart(_ name: String) -> Bool {
         guard name.hasPrefix(OutputDirectory.partPrefix) else { return false }
         let fields = name.prefix { $0 != "." }.split(separator: "-")

@@ -6,7 +6,9 @@ private import Synchronization
 
 /// A pipe that a program names by a path: a FIFO, `/dev/stdin`, or the `/dev/fd/63` of a process substitution.
 enum NamedPipe {
-    /// A second reader of a pipe would silently get only what the first one left.
+    /// The pipes that have been opened.
+    ///
+    /// A second reader would silently receive only what the first one left.
     private static let opened = Mutex<Set<FileIdentity>>([])
 
     static func exists(at path: String) -> Bool { (try? FileStatus(of: path))?.kind == .pipe }
@@ -43,7 +45,9 @@ enum NamedPipe {
     }
 }
 
-/// The only path of a stream's source, if that is a pipe: its records are delivered as they arrive.
+/// The source of a stream whose only path is a pipe.
+///
+/// Its records are delivered as they arrive.
 struct NamedPipeStream: StreamSource {
     let path: String
     let encoding: TextEncoding?
@@ -82,7 +86,9 @@ extension FilesSource: PipeSource {
         return NamedPipeStream(path: self.patterns[0], encoding: self.encoding, ends: self.ends)
     }
 
-    /// A pipe is listed without a size, so most splits need no system call.
+    /// Returns whether a split is a pipe.
+    ///
+    /// Pipes are listed with size 0, so most splits need no system call.
     func isPipe(_ split: Split) -> Bool {
         self.readsPipes && split.weightBytes == 0 && NamedPipe.exists(at: split.resource)
     }

@@ -1,13 +1,13 @@
 internal import ConnectorKit
 
-/// Text whose lines end in carriage returns alone, as old Macs had them: newlines are put in their place.
+/// Converts text with classic Mac line endings, which are lone carriage returns, to text with newlines.
 final class OldLineEnds: TextConverter {
     static var roomNeeded: Int { 1 }
 
     private static let carriageReturn = UInt8(ascii: "\r")
     private static let newline = UInt8(ascii: "\n")
 
-    /// Bytes without a newline that settle it.
+    /// The number of bytes without a newline that confirm this format.
     private static let judgedBytes = 64 << 10
 
     func convert(
@@ -23,9 +23,10 @@ final class OldLineEnds: TextConverter {
         return (count, count)
     }
 
-    /// Whether a file of text has such lines: a carriage return at its beginning, and no newline for long.
+    /// Returns whether a text file has such line endings: a carriage return near its start, and no newline for a long
+    /// stretch.
     static func end(linesOf file: borrowing OpenFile) throws(SystemFailure) -> Bool {
-        // Most files show within a few bytes that they haven't.
+        // Most files are ruled out within a few bytes.
         guard try self.seem(toEnd: file, within: FileContent.headLength) else { return false }
         return try self.seem(toEnd: file, within: self.judgedBytes)
     }

@@ -1,12 +1,14 @@
 private import Glibc
 internal import PathCalls
 
-/// An open file with exactly one owner, closed when that goes away.
+/// An open file with exactly one owner.
+///
+/// It is closed when the owner is destroyed.
 struct OpenFile: ~Copyable {
     let path: String
     let descriptor: Int32
 
-    /// What was read of a pipe to see what is in it; nil for files, which can be read again.
+    /// The bytes that were read from a pipe to detect its format, or nil for a file, which can be read again.
     private let head: [UInt8]?
 
     init(reading path: String) throws(SystemFailure) {
@@ -18,17 +20,19 @@ struct OpenFile: ~Copyable {
         try self.init(path, O_WRONLY | O_CREAT | O_EXCL, 0o666)
     }
 
-    /// Opens a file to lock it: for writing, or other machines wouldn't see that.
+    /// Opens a file for locking.
+    ///
+    /// It is opened for writing, because other machines would not see the lock otherwise.
     init(locking path: String, creates: Bool) throws(SystemFailure) {
         try self.init(path, O_WRONLY | (creates ? O_CREAT : 0), 0o666)
     }
 
-    /// Opens a directory, to lock or to sync it.
+    /// Opens a directory in order to lock or sync it.
     init(directory path: String) throws(SystemFailure) {
         try self.init(path, O_RDONLY | O_DIRECTORY, 0)
     }
 
-    /// Opens a file again that may no longer have a name.
+    /// Duplicates an open file, which may no longer have a name.
     init(duplicating file: borrowing OpenFile, path: String) throws(SystemFailure) {
         self.path = path
         self.head = nil
@@ -40,12 +44,14 @@ struct OpenFile: ~Copyable {
         self.path = path
         self.head = nil
         let isGuarded = GuardedPaths.include(path)
-        // Non-blocking, because opening a named pipe would wait for whoever writes to it.
+        // The open is non-blocking, because opening a named pipe would otherwise wait for a writer.
         self.descriptor = isGuarded ? -1 : PathCalls.open(path, flags | O_CLOEXEC | O_NONBLOCK, mode)
         if self.descriptor < 0 { throw isGuarded ? SystemFailure(code: EACCES) : SystemFailure.last }
     }
 
-    /// Takes a pipe over, whose bytes are read once, from the first to the last, and waits for the first ones.
+    /// Takes ownership of a pipe and waits for its first bytes.
+    ///
+    /// A pipe can be read only once, sequentially.
     init(pipe descriptor: Int32, name: String, headLength: Int) throws(SystemFailure) {
         self.path = name
         self.descriptor = descriptor
@@ -65,7 +71,7 @@ struct OpenFile: ~Copyable {
         if self.descriptor >= 0 { close(self.descriptor) }
     }
 
-    /// Whether it wasn't removed since it was opened.
+    /// Returns whether the file has not been removed since it was opened.
     func hasName() throws(SystemFailure) -> Bool {
         var status = stat()
         guard unsafe fstat(self.descriptor, &status) == 0 else { throw SystemFailure.last }
@@ -93,7 +99,9 @@ struct OpenFile: ~Copyable {
         }
     }
 
-    /// Waits until there is something; 0 means the end.
+    /// Reads from a pipe, waiting until data is available.
+    ///
+    /// A result of 0 means the end of the input.
     private static func read(
         _ pipe: Int32,
         into buffer: UnsafeMutableRawBufferPointer
@@ -101,7 +109,7 @@ struct OpenFile: ~Copyable {
         while true {
             let count = unsafe Glibc.read(pipe, buffer.baseAddress, buffer.count)
             if count >= 0 { return count }
-            // Whoever gave us the pipe may use it without waiting.
+            // The process that passed us the pipe may have made it non-blocking.
             guard errno == EINTR || errno == EAGAIN else { throw SystemFailure.last }
             var request = pollfd(fd: pipe, events: Int16(POLLIN), revents: 0)
             _ = unsafe poll(&request, 1, -1)
@@ -124,7 +132,7 @@ struct OpenFile: ~Copyable {
         }
     }
 
-    /// Tells the kernel that the range is read from front to back.
+    /// Advises the kernel that the range will be read sequentially.
     func adviseSequential(from start: Int64, count: Int64) {
         posix_fadvise(self.descriptor, off_t(start), off_t(count), POSIX_FADV_SEQUENTIAL)
     }
@@ -135,14 +143,14 @@ struct OpenFile: ~Copyable {
 
     /// Locks the file against other processes for as long as it is open.
     ///
-    /// `milliseconds`: By default for longer than a process takes to be gone that was killed.
+    /// Returns false if another process holds the lock for the whole timeout.
     ///
-    /// - Returns: False where somebody else has it locked all that time.
+    /// The default timeout is longer than a killed process takes to exit.
     func lock(waiting milliseconds: Int = 1_000) throws(SystemFailure) -> Bool {
         for _ in 0...(milliseconds / Self.lockPauseMilliseconds) {
             if flock(self.descriptor, LOCK_EX | LOCK_NB) == 0 { return true }
             guard errno == EWOULDBLOCK else { throw SystemFailure.last }
-            // Nobody rings when a lock is free.
+            // There is no notification when a lock is released, so poll.
             _ = poll(nil, 0, Int32(Self.lockPauseMilliseconds))
         }
         return false
@@ -151,18 +159,18 @@ struct OpenFile: ~Copyable {
     private static let lockPauseMilliseconds = 20
 }
 
-/// Which file it is, whatever path leads to it.
+/// The identity of a file, independent of the path that leads to it.
 struct FileIdentity: Hashable, Sendable {
     let device: UInt64
 
-    /// Of the inode.
+    /// The inode number.
     let number: UInt64
 
-    /// Without links and dots, of a file that has several names of its own.
+    /// The canonical path, which is set only for a file that has hard links.
     var path: String?
 }
 
-/// What the file system knows about a path.
+/// The file system metadata of a path.
 struct FileStatus: Hashable, Sendable {
     enum Kind: Hashable, Sendable {
         case file
@@ -175,13 +183,13 @@ struct FileStatus: Hashable, Sendable {
     let kind: Kind
     let size: Int64
 
-    /// Nil where the file system gives its files no numbers.
+    /// The identity of the file, or nil if the file system has no inode numbers.
     let identity: FileIdentity?
 
-    /// Whether other names are as much its own as this one: hard links.
+    /// Whether the file has more than one hard link.
     let hasHardLinks: Bool
 
-    /// When the content was last changed, in nanoseconds since 1970.
+    /// The modification time, in nanoseconds since 1970.
     let modifiedNanoseconds: Int64
 
     fileprivate init(_ status: stat) {
@@ -201,7 +209,9 @@ struct FileStatus: Hashable, Sendable {
         self.modifiedNanoseconds = Int64(status.st_mtim.tv_sec) * 1_000_000_000 + Int64(status.st_mtim.tv_nsec)
     }
 
-    /// `followsLinks`: Whether a symbolic link stands for what it points to.
+    /// Reads the status of a path.
+    ///
+    /// If `followsLinks` is true, a symbolic link is resolved to its target.
     init(of path: String, followsLinks: Bool = true) throws(SystemFailure) {
         var status = stat()
         let result = PathCalls.status(path, &status, followsLinks: followsLinks)
@@ -209,7 +219,7 @@ struct FileStatus: Hashable, Sendable {
         self.init(status)
     }
 
-    /// The status of what `path` stands for, or nil where there is nothing.
+    /// Returns the status of `path`, or nil if it does not exist.
     static func ifExists(_ path: String, followsLinks: Bool = true) throws(SystemFailure) -> FileStatus? {
         do {
             return try FileStatus(of: path, followsLinks: followsLinks)
@@ -219,7 +229,7 @@ struct FileStatus: Hashable, Sendable {
         }
     }
 
-    /// Whether this process may read the path.
+    /// Throws unless this process may read the path.
     static func checkReadable(_ path: String) throws(SystemFailure) {
         guard PathCalls.access(path, R_OK) == 0 else { throw SystemFailure.last }
     }

@@ -1,19 +1,21 @@
 private import Synchronization
 
-/// Which output directories sinks of this process write to, or have written: so that messages can tell them from those
-/// of other runs.
+/// A registry of the output directories that sinks of this process write or have written, so that error messages can
+/// distinguish them from those of other runs.
 ///
-/// Nothing but messages depends on it; locks keep writers apart.
+/// Only messages depend on it; mutual exclusion of writers relies on locks.
 enum OutputClaims {
-    /// More directories than a program may have jobs for: those beyond aren't told apart.
+    /// The maximum number of directories that are tracked.
+    ///
+    /// It exceeds the number of jobs that a program may have.
     static let countLimit = 65_536
 
-    /// By paths without links and dots: numbers of directories are given anew when one is removed.
+    /// The claim counts, keyed by canonical path, because inode numbers are reused after a directory is removed.
     private static let counts = Mutex<[String: Int]>([:])
 
-    /// Takes down that a sink wants to write to a directory.
+    /// Records that a sink intends to write to a directory.
     ///
-    /// - Returns: What to give to the others; nil where the directory can't be told from others.
+    /// Returns a token for the other functions, or nil if the directory cannot be tracked.
     static func claim(_ path: String) -> String? {
         guard let path = OutputDirectory.realPath(path) else { return nil }
         return self.counts.withLock { counts in
@@ -23,7 +25,7 @@ enum OutputClaims {
         }
     }
 
-    /// Takes a claim back of a sink that wrote nothing.
+    /// Releases the claim of a sink that wrote nothing.
     static func release(_ claim: String?) {
         guard let claim else { return }
         self.counts.withLock { counts in
@@ -32,7 +34,7 @@ enum OutputClaims {
         }
     }
 
-    /// Whether others than the one that claimed it did so too.
+    /// Returns whether another sink has claimed the same directory.
     static func hasOthers(_ claim: String?) -> Bool {
         guard let claim else { return false }
         return self.counts.withLock { $0[claim] ?? 0 } > 1

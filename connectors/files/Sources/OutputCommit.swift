@@ -1,18 +1,20 @@
 internal import ConnectorKit
 private import Glibc
 
-/// Gives finished parts their names: the commit of a ``PathSink``.
+/// The commit of a ``PathSink``, which renames finished parts to their final names.
 ///
-/// Every step can be done again, so that a commit that was interrupted is finished by running it once more.
+/// Every step is idempotent, so an interrupted commit is completed by running it again.
 struct OutputCommit {
     let directory: OutputDirectory
     let parts: [SinkPart]
 
-    /// What follows `part-N`.
+    /// The suffix that follows `part-N`.
     let suffix: String
     let options: PathSinkOptions
 
-    /// - Returns: The run's directory, which has served; nil where it is gone.
+    /// Runs the commit.
+    ///
+    /// Returns the name of the staging directory, which is no longer needed, or nil if it is already gone.
     func run() throws(ConnectorError) -> String? {
         guard let stageName = self.parts.first?.token.split(separator: "/").first.map(String.init) else { return nil }
         let stage = self.directory.file(stageName)
@@ -39,7 +41,7 @@ struct OutputCommit {
         return stageName
     }
 
-    /// Checks that nobody has put files there since the run began, which renaming would destroy.
+    /// Checks that no file with a final name has appeared since the run started, because renaming would overwrite it.
     private func checkNamesAreFree() throws(ConnectorError) {
         for name in self.parts.map(self.finalName) where try OutputDirectory.status(self.directory.file(name)) != nil {
             let message =
@@ -49,7 +51,7 @@ struct OutputCommit {
         }
     }
 
-    /// Whether every part has its name: then a mark of success is that of this commit.
+    /// Returns whether every part has its final name, in which case a success marker belongs to this commit.
     private func hasNamedAll() throws(ConnectorError) -> Bool {
         for part in self.parts where try OutputDirectory.status(self.directory.file(part.token)) != nil { return false }
         return true
@@ -63,12 +65,13 @@ struct OutputCommit {
         CommitList.Entry(name: self.finalName(part), draft: part.token.split(separator: "/").last.map(String.init))
     }
 
-    /// Moves what the new output replaces into the run's directory, from where it comes back if the commit doesn't come to
-    /// its end: first what says that it is complete.
+    /// Moves the files to be replaced into the staging directory, starting with the success marker.
+    ///
+    /// They are restored if the commit does not complete.
     private func putOldAside(in stageName: String, isResumed: Bool) throws(ConnectorError) {
         var kept: Set<String> = []
         for part in self.parts where isResumed {
-            // What is no longer in the run's directory has been given its name already.
+            // A part that is no longer in the staging directory has already been renamed.
             if try OutputDirectory.status(self.directory.file(part.token)) == nil { kept.insert(self.finalName(part)) }
         }
         let names = try self.directory.names().filter { OutputDirectory.isOutput($0) && !kept.contains($0) }
@@ -86,7 +89,9 @@ struct OutputCommit {
         try self.directory.move(from, to: to)
     }
 
-    /// Begins with the run, by which its manager knows it again.
+    /// Returns the content of the success marker.
+    ///
+    /// It starts with the run's name, by which the job manager recognises it.
     private func summaryText(_ stageName: String) -> String {
         let files = self.parts.map { #"{"name":"\#(self.finalName($0))","bytes":\#($0.bytes)}"# }
         let bytes = self.parts.reduce(0) { $0 + $1.bytes }
@@ -94,7 +99,7 @@ struct OutputCommit {
         return #"{"run":"\#(stageName)",\#(sizes)}"# + "\n"
     }
 
-    /// Writes a small file so that it is there as a whole or not at all.
+    /// Writes a small file atomically.
     private func write(_ text: String, to path: String) throws(ConnectorError) {
         let draft = path + ".new"
         try self.directory.remove(draft)
@@ -113,16 +118,18 @@ struct OutputCommit {
     }
 }
 
-/// The list of names that a commit gives away: a line each, with what the part is called in the run's directory until then.
+/// The list of names that a commit assigns.
+///
+/// Each line holds a final name and the part's name in the staging directory.
 enum CommitList {
     struct Entry {
         let name: String
 
-        /// Nil where it isn't known.
+        /// The name in the staging directory, or nil if it is unknown.
         let draft: String?
     }
 
-    /// No list is longer: it names one file for every partition.
+    /// The maximum size of a list, which names one file per partition.
     private static let bytesLimit = 64 * 1_024 * 1_024
 
     static func text(_ entries: [Entry]) -> String {
@@ -136,7 +143,7 @@ enum CommitList {
         }
     }
 
-    /// - Returns: The entries that look like part files; none where there is no list.
+    /// Returns the entries that look like part files, or none if the list does not exist.
     static func read(_ path: String) throws(ConnectorError) -> [Entry] {
         guard let status = try OutputDirectory.status(path) else { return [] }
         let buffer = UnsafeMutableRawBufferPointer.allocate(

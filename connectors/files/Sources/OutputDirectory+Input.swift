@@ -3,13 +3,13 @@ private import Glibc
 internal import PathCalls
 
 extension OutputDirectory {
-    /// Checks that none of these files lies in or below the directory: what is overwritten would be gone.
+    /// Checks that none of these input files is in or below the directory, where overwriting would destroy it.
     ///
-    /// Paths are compared as the file system sees them, behind links; names that aren't files are passed over.
+    /// Paths are compared after resolving links. Names that are not files are ignored.
     func checkHoldsNone(of files: [String]) throws(ConnectorError) {
         guard let own = Self.realPath(self.path) else { return }
         let prefix = own.hasSuffix("/") ? own : own + "/"
-        // Files come in the order of their paths: most lie where the one before did.
+        // Files are sorted by path, so most have the same parent as the previous one.
         var parent = (name: "", path: String?.none)
         for file in files {
             let name = file.lastIndex(of: "/").map { String(file[...$0]) } ?? "./"
@@ -25,8 +25,7 @@ extension OutputDirectory {
         }
     }
 
-    /// Checks that the part files in it aren't those of a commit that is under way, or was interrupted: some would be
-    /// missing.
+    /// Checks that the directory has no running or interrupted commit, in which case some part files would be missing.
     func checkIsNoOpenCommit() throws(ConnectorError) {
         guard try Self.status(self.file(Self.successName)) == nil else { return }
         for stage in try self.names() where stage.hasPrefix(Self.stagePrefix) {
@@ -39,7 +38,7 @@ extension OutputDirectory {
         }
     }
 
-    /// The path without links and dots; nil where there is nothing.
+    /// Returns the canonical path, or nil if it does not exist.
     static func realPath(_ path: String) -> String? {
         PathCalls.real(path)
     }

@@ -2,7 +2,9 @@ internal import ConnectorKit
 private import Glibc
 internal import PathCalls
 
-/// What lies in the directory of a `distributed-path`, and how it is cleaned; ``PathSink`` says what the names mean.
+/// The directory of a `distributed-path` sink, with operations to inspect and clean it.
+///
+/// ``PathSink`` documents the file names.
 struct OutputDirectory {
     static let stagePrefix = ".weir-tmp-"
     static let commitName = "commit"
@@ -11,15 +13,20 @@ struct OutputDirectory {
     static let partPrefix = "part-"
     static let successName = "_SUCCESS"
 
-    /// A directory that is there while somebody prepares to write; earlier versions take it for one that a killed run left.
+    /// The directory that exists while a run prepares to write.
+    ///
+    /// Earlier versions treat it as the leftover of a killed run.
     private static let preparationName = "\(Self.stagePrefix)preparing"
 
-    /// Whoever ends its preparation removes what others have locked in vain: so often another try is made.
+    /// The number of attempts to lock the preparation directory, which another run may remove while this one waits for
+    /// the lock.
     private static let preparationAttempts = 16
 
     let path: String
 
-    /// Called before anything is renamed or removed, and may fail in its place: tests end a run there.
+    /// A test hook that is called before each rename or removal.
+    ///
+    /// It may throw in order to abort the run at that point.
     var beforeChange: (@Sendable () throws(ConnectorError) -> Void)?
 
     static func partName(_ partition: Int) -> String {
@@ -27,7 +34,7 @@ struct OutputDirectory {
         return self.partPrefix + String(repeating: "0", count: max(0, 5 - digits.count)) + digits
     }
 
-    /// A name that no other run has: of the process and the time.
+    /// Returns a unique name for a staging directory, built from the process ID and the time.
     static func newStageName() -> String {
         var now = timespec()
         unsafe clock_gettime(CLOCK_REALTIME, &now)
@@ -39,11 +46,9 @@ struct OutputDirectory {
         FileFinder.join(self.path, name)
     }
 
-    /// Makes sure that the directory exists.
+    /// Creates the directory if it does not exist, and returns the directories that were created, outermost first.
     ///
-    /// `isDurable`: Whether the names of those that are made must survive a power cut.
-    ///
-    /// - Returns: The directories that had to be made, outermost first.
+    /// If `isDurable` is true, the new directories survive a power failure.
     func create(isDurable: Bool) throws(ConnectorError) -> [String] {
         var missing: [String] = []
         var current = self.path
@@ -70,7 +75,7 @@ struct OutputDirectory {
                 continue
             }
             let failure = SystemFailure.last
-            // Another job may have made it in this moment.
+            // Another job may have created it concurrently.
             if failure.code == EEXIST, try Self.status(directory)?.kind == .directory { continue }
             self.removeCreated(created)
             throw failure.error("create the directory '\(directory)'")
@@ -92,16 +97,16 @@ struct OutputDirectory {
         }
     }
 
-    /// Removes directories that ``create(isDurable:)`` made, unless somebody has put something into them.
+    /// Removes the directories that ``create(isDurable:)`` created, unless they are no longer empty.
     func removeCreated(_ directories: [String]) {
         for directory in directories.reversed() {
             _ = PathCalls.removeDirectory(directory)
         }
     }
 
-    /// Removes what killed runs left behind.
+    /// Removes the leftovers of killed runs.
     ///
-    /// - Throws: One of them isn't killed but at work, or something can't be removed.
+    /// Throws if another run is still active or something cannot be removed.
     func removeLeftovers() throws(ConnectorError) {
         for name in try self.names() where name.hasPrefix(Self.stagePrefix) && name != Self.preparationName {
             guard let lock = try self.lockLeftover(self.file(name)) else {
@@ -112,11 +117,11 @@ struct OutputDirectory {
         }
     }
 
-    /// Prepares to write here while nobody else does, on any machine.
+    /// Prepares to write here, under a lock that excludes runs on all machines.
     ///
-    /// `makeStage`: Makes sure that nothing is in the way, and then the run's directory.
+    /// Returns nil if another run is preparing.
     ///
-    /// - Returns: Nil where another one is at it.
+    /// `makeStage` must check that the directory is free and then create the staging directory.
     func prepare(_ makeStage: () throws(ConnectorError) -> RunLock) throws(ConnectorError) -> RunLock? {
         guard let lock = try self.lockForPreparation() else { return nil }
         var stage: RunLock?
@@ -132,7 +137,7 @@ struct OutputDirectory {
     }
 
     private struct PreparationLock: ~Copyable {
-        /// All that earlier versions look at.
+        /// The lock on the directory, which is the only one that earlier versions check.
         let directory: OpenFile
         let run: RunLock
     }
@@ -149,9 +154,9 @@ struct OutputDirectory {
 
     private func endPreparation(_ lock: consuming PreparationLock) {
         let path = self.file(Self.preparationName)
-        // While it is locked: who waits for it sees that it has no name, and makes another one.
+        // Unlink the file while it is locked, so that a waiting run sees that it was removed and creates a new one.
         _ = PathCalls.unlink(FileFinder.join(path, RunLock.fileName))
-        // Network file systems keep a file that is open, and the directory with it.
+        // Close the file first, because network file systems keep an open file, and therefore its directory.
         _ = consume lock
         _ = PathCalls.removeDirectory(path)
     }
@@ -169,10 +174,10 @@ struct OutputDirectory {
         return nil
     }
 
-    /// - Parameters:
-    ///   - stageName: Of the run that writes here, if it is known.
-    ///   - isOurs: Whether another sink of this process is known to write here.
-    /// - Returns: The error that says so.
+    /// Returns the error for a directory that another run or sink is writing to.
+    ///
+    /// `stageName` is the staging directory of that run, if known. `isOurs` is true if another sink of this process is
+    /// known to write here.
     func isTaken(by stageName: String?, isOurs: Bool = false) -> ConnectorError {
         let isOurs = isOurs || stageName?.hasPrefix("\(Self.stagePrefix)\(getpid())-") == true
         let message =
@@ -184,7 +189,9 @@ struct OutputDirectory {
         return ConnectorError(.user, retry: .never, "can't write to '\(self.path)': \(message)")
     }
 
-    /// - Returns: Nil where the run that made it is at work, or has just come to its end.
+    /// Locks a leftover staging directory.
+    ///
+    /// Returns nil if its run is still active or has just finished.
     private func lockLeftover(_ stage: String) throws(ConnectorError) -> RunLock? {
         do throws(SystemFailure) {
             return try RunLock.take(stage, creates: false)
@@ -194,10 +201,10 @@ struct OutputDirectory {
         }
     }
 
-    /// Removes a run's directory.
+    /// Removes a staging directory.
     ///
-    /// Unless its commit came to its end, its part files are removed and what they were to replace comes back. Every step can
-    /// be done again, so that it may be interrupted too.
+    /// Unless its commit completed, its part files are removed and the files that they replaced are restored. Every
+    /// step is idempotent, so recovery may itself be interrupted.
     func recover(_ stageName: String, under lock: consuming RunLock?) throws(ConnectorError) {
         let stage = self.file(stageName)
         guard try Self.status(stage) != nil else { return }
@@ -209,13 +216,15 @@ struct OutputDirectory {
         try self.removeStage(stageName)
     }
 
-    /// Removes the part files that a commit has named, and no others of these names: not before that is done may old ones
-    /// come back, which is what the list is renamed for.
+    /// Removes the part files that a commit has renamed, but no other files with those names.
+    ///
+    /// The list is then renamed to record that the old files may be restored.
     private func undo(_ stage: String) throws(ConnectorError) {
         let list = FileFinder.join(stage, Self.commitName)
         guard try Self.status(list) != nil else { return }
         for entry in try CommitList.read(list) {
-            // What is still in the run's directory was never named: another file has that name.
+            // A part that is still in the staging directory was never renamed, so a file with its final name is a
+            // different file.
             if let draft = entry.draft, try Self.status(FileFinder.join(stage, draft)) != nil { continue }
             try self.remove(self.file(entry.name))
         }
@@ -235,17 +244,18 @@ struct OutputDirectory {
         guard PathCalls.rename(from, to: to) == 0 else { throw SystemFailure.last.error("rename '\(from)' to '\(to)'") }
     }
 
-    /// Removes what a commit made visible: first what says that it is complete.
+    /// Removes the files that a commit published, starting with the success marker.
     func takeBack(_ names: [String]) throws(ConnectorError) {
         guard !names.isEmpty else { return }
         for name in [Self.successName] + names { try self.remove(self.file(name)) }
     }
 
-    /// Removes a run's directory, whose lock nobody has any more: network file systems keep a file that is open, and the
-    /// directory with it.
+    /// Removes a staging directory.
+    ///
+    /// Its lock must already be released, because network file systems keep an open file, and therefore its directory.
     func removeStage(_ stageName: String) throws(ConnectorError) {
         let stage = self.file(stageName)
-        // The list of the commit goes late: as long as part files might have to be removed, it says which.
+        // Remove the commit list late, because it identifies the part files that may still have to be removed.
         let last = [Self.commitName, RunLock.fileName]
         for name in try Self.names(stage).filter({ !last.contains($0) }) + last {
             try self.remove(FileFinder.join(stage, name))
@@ -256,13 +266,13 @@ struct OutputDirectory {
         }
     }
 
-    /// Checks that nothing is in the way.
+    /// Checks that the directory is free for the output.
     ///
     /// - Parameters:
-    ///   - replacesOutput: Whether what jobs wrote may be there.
+    ///   - replacesOutput: Whether the output of earlier jobs may be present.
     ///   - isOurs: Whether another sink of this process is known to have written here.
-    ///   - dated: Directories that may be replaced as well.
-    /// - Throws: Something is in the way, which the error names.
+    ///   - dated: The dated directories that may also be replaced.
+    /// - Throws: An error that names the conflicting files.
     func checkIsFree(replacesOutput: Bool, isOurs: Bool = false, dated: [String] = []) throws(ConnectorError) {
         let names = try self.names().filter { $0 != Self.preparationName }
         guard !names.isEmpty else { return }
@@ -287,14 +297,16 @@ struct OutputDirectory {
         }
     }
 
-    /// Whether jobs write files of this name: others, such as the job's own input, are never removed.
+    /// Returns whether a file name is one that jobs write.
+    ///
+    /// Other files, such as the job's own input, are never removed.
     static func isOutput(_ name: String) -> Bool {
         name.hasPrefix(Self.partPrefix) || name.hasPrefix("_")
     }
 
-    /// Makes a run's directory and locks it.
+    /// Creates and locks a staging directory.
     ///
-    /// `isDurable`: Whether its name must survive a power cut.
+    /// If `isDurable` is true, the directory survives a power failure.
     func makeStage(_ stageName: String, isDurable: Bool) throws(ConnectorError) -> RunLock {
         let stage = self.file(stageName)
         do throws(SystemFailure) {
@@ -309,7 +321,7 @@ struct OutputDirectory {
         }
     }
 
-    /// Removes a file; one that isn't there is fine.
+    /// Removes a file if it exists.
     func remove(_ path: String) throws(ConnectorError) {
         try self.beforeChange?()
         guard PathCalls.unlink(path) == 0 || errno == ENOENT else { throw SystemFailure.last.error("remove '\(path)'") }

@@ -6,7 +6,7 @@ internal import PathCalls
 /// Writes one part file of a ``PathSink``.
 @safe
 final class PartWriter: SinkWriter {
-    /// Bytes collected before they are written.
+    /// The number of bytes that are buffered before writing.
     private static let bufferLimit = 256 * 1_024
 
     private let file: OpenFile
@@ -88,7 +88,7 @@ final class PartWriter: SinkWriter {
     }
 }
 
-/// Compresses what a part file gets.
+/// Compresses the content of a part file.
 @safe
 private final class PartCompressor {
     private let path: String

@@ -2,49 +2,51 @@ public import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// How an output directory is written.
+/// The options for writing an output directory.
 struct PathSinkOptions: Hashable, Sendable {
-    /// Whether files that are already there are replaced when the job commits.
+    /// Whether existing files are replaced when the job commits.
     var replacesOutput = false
 
     /// Whether part files are zstd frames.
     var compresses = false
 
-    /// Whether each file is on the disk itself before the output is complete, so that it survives a power cut; a process
-    /// that is killed never needs it.
+    /// Whether each file is synced to disk before the output is complete, so that it survives a power failure.
+    ///
+    /// This is not needed to survive a killed process.
     var isDurable = false
 
-    /// Directories by event time, for streams; nil: none.
+    /// The scheme of event-time directories for a stream, or nil for none.
     var directories: DatedDirectories?
 }
 
-/// A directory of part files that appears as a whole or not at all: `distributed-path`.
+/// The `distributed-path` sink, a directory of part files that is committed atomically.
 ///
-/// | name                        | what it is                                                                  |
+/// | name                        | purpose                                                                     |
 /// | --------------------------- | --------------------------------------------------------------------------- |
-/// | `.weir-tmp-RUN/`            | what the run RUN writes; locked (`flock`) as long as its process lives      |
-/// | `.weir-tmp-RUN/lock`        | what is locked, for other machines                                          |
-/// | `.weir-tmp-RUN/part-N.aM`   | partition N as attempt M writes it                                          |
-/// | `.weir-tmp-RUN/commit`      | the names that the commit gives away, a line each: a commit has begun       |
-/// | `.weir-tmp-RUN/undone`      | the same list: none of these names is one of the commit's any more          |
+/// | `.weir-tmp-RUN/`            | the staging directory of run RUN, locked (`flock`) while its process lives  |
+/// | `.weir-tmp-RUN/lock`        | the lock file, which other machines can see                                 |
+/// | `.weir-tmp-RUN/part-N.aM`   | partition N as written by attempt M                                         |
+/// | `.weir-tmp-RUN/commit`      | the names that the commit assigns, one per line; a commit has started       |
+/// | `.weir-tmp-RUN/undone`      | the same list, after the commit's files with these names were removed       |
 /// | `.weir-tmp-RUN/old.NAME`    | a file that the commit replaces                                             |
-/// | `part-N`                    | partition N, committed; with `.zst` where it is compressed                  |
-/// | `_SUCCESS`                  | JSON with the run and the sizes: the output is complete; comes last         |
-/// | `.weir-tmp-preparing/`      | somebody looks whether it can write here, one at a time                     |
+/// | `part-N`                    | committed partition N, with `.zst` if it is compressed                      |
+/// | `_SUCCESS`                  | JSON with the run and the sizes, written last; the output is complete       |
+/// | `.weir-tmp-preparing/`      | exists while one run checks whether it can write here                       |
 ///
-/// A run that is killed leaves its directory unlocked. The next `prepare` removes it, and with it the part files of
-/// a commit that didn't come to its end: what that was to replace comes back. So does `abort` where a commit fails.
+/// A killed run leaves its staging directory unlocked. The next `prepare` removes it, together with the part files of
+/// an
+/// incomplete commit, and restores the files that they replaced. `abort` does the same if a commit fails.
 public final class PathSink: Sink {
     private struct State: ~Copyable {
         var lock: RunLock?
 
-        /// Directories that `prepare` made, outermost first.
+        /// The directories that `prepare` created, outermost first.
         var createdDirectories: [String] = []
 
-        /// The files that this run's commit put there.
+        /// The files that this run's commit published.
         var committedNames: [String] = []
 
-        /// Of the directory, as long as this process is known to write there, or to have written.
+        /// The claim on the directory, held as long as this process is known to write or to have written there.
         var claim: String?
     }
 
@@ -54,10 +56,13 @@ public final class PathSink: Sink {
     private let stageName: String
     private let state = Mutex(State())
 
+    /// Creates a sink.
+    ///
     /// - Parameters:
-    ///   - path: Of the directory; needn't exist.
-    ///   - options: What the program and the command line ask for.
-    ///   - beforeChange: Called before a file that was finished is renamed or removed; what it throws is what happens.
+    ///   - path: The path of the directory, which need not exist.
+    ///   - options: The options from the program and the command line.
+    ///   - beforeChange: A hook that is called before a finished file is renamed or removed, and may throw to fail that
+    ///     step.
     init(
         path: String,
         options: PathSinkOptions,
@@ -69,7 +74,7 @@ public final class PathSink: Sink {
         self.stageName = OutputDirectory.newStageName()
     }
 
-    /// Writes parts for a run that another process prepared.
+    /// Creates a sink that writes parts for a run that another process prepared.
     private init(path: String, options: PathSinkOptions, stageName: String) {
         self.path = path
         self.options = options
@@ -83,7 +88,7 @@ public final class PathSink: Sink {
         guard ticket.hasPrefix(OutputDirectory.stagePrefix), !ticket.contains("/") else {
             throw ConnectorError(.internal, retry: .never, "'\(ticket)' names no run that writes to '\(self.path)'")
         }
-        // Its name is random: who sees it sees the same file system.
+        // The name is unique, so a process that can see it shares the file system.
         guard try OutputDirectory.status(FileFinder.join(self.path, ticket)) != nil else { return nil }
         return PathSink(path: self.path, options: self.options, stageName: ticket)
     }
@@ -107,7 +112,7 @@ public final class PathSink: Sink {
             state.claim = OutputClaims.claim(self.path)
             let isOurs = OutputClaims.hasOthers(state.claim)
             do throws(ConnectorError) {
-                // Of two that begin at once, one must see what the other has made.
+                // If two runs start concurrently, one must see the staging directory of the other.
                 state.lock = try output.prepare { () throws(ConnectorError) in
                     try output.removeLeftovers()
                     try output.checkIsFree(replacesOutput: self.options.replacesOutput, isOurs: isOurs)
@@ -120,7 +125,7 @@ public final class PathSink: Sink {
                 throw error
             }
             if state.lock == nil {
-                // The other one needs the directories.
+                // The other run needs the directories.
                 state.createdDirectories = []
                 let isOurs = isOurs || OutputClaims.hasOthers(state.claim)
                 Self.release(&state)
@@ -160,7 +165,7 @@ public final class PathSink: Sink {
     public func abort() {
         self.state.withLock { state in
             let output = self.directory
-            // What can't be removed stays for the next `prepare`, which says so.
+            // Anything that cannot be removed is left for the next `prepare`, which reports it.
             try? output.recover(self.stageName, under: state.lock.take())
             try? output.takeBack(state.committedNames)
             state.committedNames = []

@@ -3,18 +3,20 @@ private import Glibc
 internal import PathCalls
 private import Synchronization
 
-/// A directory of part files that grows by whole files: `distributed-path` as the sink of a stream.
+/// The `distributed-path` sink of a stream, a directory to which complete part files are added.
 ///
-/// | name                          | what it is                                                                     |
+/// | name                          | purpose                                                                        |
 /// | ----------------------------- | ------------------------------------------------------------------------------ |
-/// | `.weir-tmp-RUN/`              | what the run RUN writes; locked (`flock`) as long as its process lives         |
-/// | `.weir-tmp-RUN/lock`          | what is locked, for other machines                                             |
-/// | `.weir-tmp-RUN/part-S-E`      | what subtask S wrote in the epoch that checkpoint E ends                       |
-/// | `part-S-E`                    | the same, once that checkpoint exists; never changed afterwards                |
-/// | `DATE/part-S-E`               | the same with `:directories`, for each hour or day; `DATE@part-S-E` before      |
-/// | `_SUCCESS`                    | the stream has come to its end                                                 |
+/// | `.weir-tmp-RUN/`              | the staging directory of run RUN, locked (`flock`) while its process lives     |
+/// | `.weir-tmp-RUN/lock`          | the lock file, which other machines can see                                    |
+/// | `.weir-tmp-RUN/part-S-E`      | the output of subtask S in the epoch that checkpoint E ends                    |
+/// | `part-S-E`                    | the same file once that checkpoint is stored; it never changes afterwards      |
+/// | `DATE/part-S-E`               | the same with `:directories`, per hour or day; staged as `DATE@part-S-E`       |
+/// | `_SUCCESS`                    | the marker that the stream has ended                                           |
 ///
-/// A file is given its name after its checkpoint exists, and again after a crash: a name that is taken already is that file.
+/// A file is renamed after its checkpoint is stored. The rename is repeated after a crash, and a final name that
+/// already
+/// exists is taken to be that file.
 public final class PathStreamSink: StreamSink {
     private struct State: ~Copyable {
         var lock: RunLock?
@@ -26,9 +28,11 @@ public final class PathStreamSink: StreamSink {
     private let stageName: String
     private let state = Mutex(State())
 
+    /// Creates a sink.
+    ///
     /// - Parameters:
-    ///   - path: Of the directory; needn't exist.
-    ///   - options: What the program and the command line ask for.
+    ///   - path: The path of the directory, which need not exist.
+    ///   - options: The options from the program and the command line.
     init(path: String, options: PathSinkOptions) {
         self.path = path
         self.options = options
@@ -46,7 +50,8 @@ public final class PathStreamSink: StreamSink {
             let output = OutputDirectory(path: self.path)
             state.createdDirectories = try output.create(isDurable: true)
             state.lock = try output.prepare { () throws(ConnectorError) in
-                // Before anything is removed: a run that is to go on, and wasn't said to, keeps what it needs for that.
+                // Check before removing anything, so that a run that should have been resumed, but was not, keeps the
+                // files that it needs.
                 if try output.names().contains(where: { !$0.hasPrefix(OutputDirectory.stagePrefix) }) {
                     let dated = try output.datedDirectories()
                     try output.checkIsFree(replacesOutput: self.options.replacesOutput, dated: dated)
@@ -68,7 +73,7 @@ public final class PathStreamSink: StreamSink {
             state.createdDirectories = try output.create(isDurable: true)
             state.lock = try output.prepare { () throws(ConnectorError) in
                 try output.remove(output.file(OutputDirectory.successName))
-                // What the checkpoint counts as written gets its name before the rest of that run is removed.
+                // Publish the parts that the checkpoint covers before the rest of that run is removed.
                 try self.commitEpoch(tokens)
                 try output.removeLeftovers()
                 return try output.makeStage(self.stageName, isDurable: true)
@@ -132,7 +137,7 @@ public final class PathStreamSink: StreamSink {
         self.state.withLock { state in
             let output = OutputDirectory(path: self.path)
             state.lock = nil
-            // Parts that a checkpoint counts as written may lie there: the next run gives them their names or removes them.
+            // The directory may hold parts that a checkpoint covers, which the next run publishes or removes.
             try? output.removeEmptyStage(self.stageName)
             output.removeCreated(state.createdDirectories)
         }
@@ -162,20 +167,22 @@ public final class PathStreamSink: StreamSink {
 }
 
 extension OutputDirectory {
-    /// Removes a run's directory if no part is in it.
+    /// Removes a staging directory if it contains no parts.
     func removeEmptyStage(_ stageName: String) throws(ConnectorError) {
         let names = try OutputDirectory(path: self.file(stageName)).names()
         if names.allSatisfy({ $0 == RunLock.fileName }) { try self.removeStage(stageName) }
     }
 
-    /// The epoch of a stream's part by its name; the last possible one for what comes behind all checkpoints.
+    /// Returns the epoch in the name of a stream's part.
+    ///
+    /// A part written after all checkpoints has the maximum epoch.
     static func streamPartEpoch(_ name: String) -> Int64? {
         let fields = name.prefix { $0 != "." }.split(separator: "-")
         guard fields.count == 3, fields[0] == "part" else { return nil }
         return fields[2] == "end" ? .max : Int64(fields[2])
     }
 
-    /// What a stream's part is called: its subtask and epoch, in an order that sorts.
+    /// Returns the name of a stream's part, which consists of its subtask and epoch and sorts in that order.
     static func streamPartName(subtask: Int, epoch: Int64) -> String {
         guard epoch < .max else { return "\(self.partName(subtask))-end" }
         let digits = String(epoch)
@@ -203,7 +210,7 @@ final class PathStreamWriter: StreamWriter {
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         let part = try self.openPart()
-        // A typed error can't pass through the closure's rethrow.
+        // A typed error cannot be rethrown through the closure.
         let result = unsafe records.withBytes(from: first) { bytes in
             Result { () throws(ConnectorError) in try unsafe part.write(bytes) }
         }
@@ -235,7 +242,7 @@ final class PathStreamWriter: StreamWriter {
         let from = FileFinder.join(self.directory, self.draft)
         let to = FileFinder.join(self.directory, token)
         guard PathCalls.rename(from, to: to) == 0 else { throw SystemFailure.last.error("rename '\(from)' to '\(to)'") }
-        // The checkpoint that is about to exist relies on the name.
+        // The upcoming checkpoint relies on the new name being durable.
         try OutputDirectory.synchronize(FileFinder.join(self.directory, self.stageName))
         self.part = nil
         self.partCount += 1

@@ -3,7 +3,7 @@ internal import ConnectorKit
 internal import CoreTypes
 private import Glibc
 
-/// Reads a pipe for a stream: records come as soon as they are whole.
+/// Reads a pipe for a stream, delivering each record as soon as it is complete.
 final class PipeReader: StreamReader {
     typealias Opening = () throws(ConnectorError) -> Int32
 
@@ -16,13 +16,17 @@ final class PipeReader: StreamReader {
     private var isSilent = false
     private var isPaused = false
 
-    /// What is odd about the bytes.
+    /// A warning about invalid bytes in the input.
     private(set) var warning: String?
 
-    /// How long a poll waits: whoever fills a pipe needs a moment for the next bytes, and nobody rings when they are there.
+    /// The time for which a poll waits.
+    ///
+    /// The writer needs a moment to produce more bytes, and no wakeup signals their arrival.
     private static let waitMilliseconds: Int32 = 10
 
-    /// `opening`: Gives the descriptor, which is closed by this.
+    /// Creates a reader.
+    ///
+    /// `opening` returns the descriptor, which the reader then owns and closes.
     init(ends: RecordEnds, name: String = StandardInput.name, opening: @escaping Opening) {
         self.name = name
         self.cutter = RecordCutter(ends)
@@ -45,7 +49,7 @@ final class PipeReader: StreamReader {
     func add(_ splits: [StreamSplit]) throws(ConnectorError) {
         guard let split = splits.first else { return }
         self.pipe = try self.opening()
-        // Positions go on behind those of an earlier run, which read another pipe.
+        // Positions continue after those of an earlier run, which read a different pipe.
         self.end = split.position
         self.cutter.begin(at: ReadCursor(offset: split.position))
     }
@@ -86,7 +90,8 @@ final class PipeReader: StreamReader {
         self.end = block[block.count - 1].position + 1
     }
 
-    /// Notes the first byte that isn't UTF-8, as files are looked at before they are read.
+    /// Sets a warning for the first byte that is not valid UTF-8, matching the check that files get before they are
+    /// read.
     private func checkEncoding(_ bytes: UnsafeRawBufferPointer) {
         guard let index = unsafe EncodingSample.firstInvalid(in: bytes, isCutBefore: true) else { return }
         let digits = String(unsafe bytes[index], radix: 16, uppercase: true)
@@ -100,7 +105,7 @@ final class PipeReader: StreamReader {
         return unsafe Glibc.poll(&request, 1, Self.waitMilliseconds) > 0
     }
 
-    /// What isn't text can be made so on the way.
+    /// Throws if the input is not plain text, with advice on converting it in the pipeline.
     private func checkIsText(_ head: UnsafeRawBufferPointer) throws(ConnectorError) {
         let advice: String
         switch unsafe FileContent(head: head, fileName: "", encoding: nil) {
@@ -118,7 +123,7 @@ final class PipeReader: StreamReader {
 
     func advance(of split: Int) -> SplitAdvance { self.endPosition(of: split) == nil ? .reading : .caughtUp }
 
-    /// Nobody outside watches how far it is read.
+    /// Does nothing, because a pipe has no consumer offsets to publish.
     func publish(_ positions: [StreamSplit]) {}
 
     func close() {

@@ -1,18 +1,20 @@
 internal import ConnectorKit
 
-/// The bytes of a file as they are.
+/// A reader of the raw bytes of a file.
 struct PlainSupply: ByteSupply, ~Copyable {
     private let file: OpenFile
     private let status: FileStatus
     private(set) var position: Int64
     private var reported: Int64
 
-    /// Where the bytes that count as this supply's end: what is read beyond is counted by whoever starts there.
+    /// The end of the bytes that this supply reports as consumed.
+    ///
+    /// Bytes beyond it are reported by the split that starts there.
     private let countedEnd: Int64
 
-    /// The bytes of a split, from `start` to `end` and on to the end of the last line.
+    /// Creates a supply for a split, from `start` to the end of the line that reaches `end`.
     ///
-    /// `status` is of the file when it was opened: what is appended later isn't read.
+    /// `status` is the status of the file when it was opened. Bytes appended later are not read.
     init(_ file: consuming OpenFile, status: FileStatus, start: Int64, end: Int64) {
         self.file = file
         self.status = status
@@ -21,21 +23,21 @@ struct PlainSupply: ByteSupply, ~Copyable {
         self.countedEnd = end
     }
 
-    /// Moves to where a line begins, at or behind the current position and before `end`.
+    /// Moves to the first line start at or after the current position and before `end`.
     ///
-    /// - Returns: False where no line begins there.
+    /// Returns false if there is none.
     mutating func skipToLineStart(before end: Int64) throws(ConnectorError) -> Bool {
         guard self.position > 0 else { return true }
-        // The byte before decides: behind a newline, the line that begins here is ours.
+        // Check the previous byte: if it is a newline, the line that starts here belongs to this split.
         var offset = self.position - 1
         let windowLimit = 64 * 1_024
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: windowLimit + ZeroHole.minimum, alignment: 64)
         defer { unsafe memory.deallocate() }
-        // Most lines are short: a first look of 4 KiB is enough for them.
+        // Most lines are short, so the first read is only 4 KiB.
         var window = 4 * 1_024
         while offset < end - 1 {
             let wanted = Int(min(Int64(window), end - 1 - offset))
-            // A hole that begins in the window is recognised by the bytes after it.
+            // A hole that starts in the window is recognised by the bytes after it.
             let buffer = unsafe UnsafeMutableRawBufferPointer(rebasing: memory[0..<wanted + ZeroHole.minimum])
             let count = try unsafe self.fill(buffer, at: offset)
             if let base = memory.baseAddress,
@@ -96,7 +98,7 @@ struct PlainSupply: ByteSupply, ~Copyable {
 }
 
 extension OpenFile {
-    /// Checks that nothing but appending happened to the file since `status` was taken.
+    /// Checks that the file has only been appended to since `status` was read.
     func verify(against status: FileStatus) throws(ConnectorError) {
         let now: FileStatus
         do {

@@ -1,18 +1,18 @@
 private import Glibc
 
-/// Keeps other runs away from a run's directory for as long as it lives.
+/// A lock that keeps other runs out of a staging directory for the lifetime of the value.
 ///
-/// Machines that share a file system see each other's locks of files that are open for writing, and none of directories. The
-/// directory is locked as well: runs of earlier versions look at nothing else.
+/// Machines that share a file system see each other's locks on files that are open for writing, but not locks on
+/// directories. The directory is locked as well, because earlier versions check only that lock.
 ///
 /// Source: flock(2), "NFS details".
 struct RunLock: ~Copyable {
-    /// What the file in the directory is called.
+    /// The name of the lock file in the directory.
     static let fileName = "lock"
 
     private let directory: OpenFile
 
-    /// Nil where a run of an earlier version has made the directory.
+    /// The lock file, or nil if an earlier version created the directory.
     private let file: OpenFile?
 
     private init(directory: consuming OpenFile, file: consuming OpenFile?) {
@@ -20,19 +20,20 @@ struct RunLock: ~Copyable {
         self.file = file
     }
 
-    /// Who has the file and not the directory is on another machine.
+    /// The time to wait for a process that has locked the file but not the directory, and so is on another machine.
     ///
-    /// If that is gone, its lock lasts as long as the server lends it: 90 seconds, as Linux does it with NFS 4.
+    /// If that machine has failed, its lock lasts until the server's lease expires, which takes 90 seconds on Linux
+    /// with NFS 4.
     private static let otherMachineMilliseconds = 100_000
 
-    /// Locks the directory of a run.
+    /// Locks the staging directory of a run.
     ///
     /// - Parameters:
-    ///   - path: Of the directory.
-    ///   - creates: Whether the file is made where there is none.
-    ///   - milliseconds: How long another machine may take to let go of it.
-    /// - Returns: Nil where somebody else has it.
-    /// - Throws: It can't be locked, or is gone.
+    ///   - path: The path of the directory.
+    ///   - creates: Whether to create the lock file if it does not exist.
+    ///   - milliseconds: The time to wait for another machine to release the lock.
+    /// - Returns: The lock, or nil if another run holds it.
+    /// - Throws: An error if the directory cannot be locked or no longer exists.
     static func take(
         _ path: String,
         creates: Bool,
@@ -44,7 +45,7 @@ struct RunLock: ~Copyable {
             return RunLock(directory: directory, file: nil)
         }
         guard try self.lock(file, milliseconds) else { return nil }
-        // Whoever waited for it may have got a file that was removed meanwhile.
+        // The file may have been removed while this process waited for the lock.
         guard try file.hasName() || !creates else { throw SystemFailure(code: ENOENT) }
         return RunLock(directory: directory, file: file)
     }
@@ -58,7 +59,9 @@ struct RunLock: ~Copyable {
         }
     }
 
-    /// Where files can't be locked at all, the lock of the directory is all there is.
+    /// Locks the file.
+    ///
+    /// If the file system does not support file locks, the directory lock has to suffice.
     private static func lock(_ file: borrowing OpenFile, _ milliseconds: Int) throws(SystemFailure) -> Bool {
         do throws(SystemFailure) {
             return try file.lock(waiting: milliseconds)

@@ -1,17 +1,17 @@
 internal import Compression
 internal import ConnectorKit
 
-/// Opens a split of a file for reading, as what is in the file wants it.
+/// Opens a split of a file with the reader that the file's content requires.
 struct SplitOpening {
     let split: Split
     let framing: Framing
 
-    /// What the program says; nil where it doesn't.
+    /// The encoding that the program specifies, or nil if it specifies none.
     let encoding: TextEncoding?
 
     private var path: String { self.split.resource }
 
-    /// Whether whole files are records, which are given as they are.
+    /// Whether each whole file is one record, which is delivered unchanged.
     private var isOfBytes: Bool { if case .whole = self.framing { true } else { false } }
 
     func makeReader() throws(ConnectorError) -> any SourceReader {
@@ -24,12 +24,12 @@ struct SplitOpening {
             status = try file.status()
             isUnsized = self.split.start == 0 ? try file.hidesContent(status) : false
             content = try Self.content(of: file, encoding: self.encoding)
-            // Whoever reads a table looks at its line ends.
+            // The CSV reader handles line endings itself.
             hasOldLineEnds = self.isOfLines && content.isPlain ? try OldLineEnds.end(linesOf: file) : false
         } catch {
             throw error.error("read '\(self.path)'")
         }
-        // A compressed file is one split, whose positions aren't those of the file.
+        // A compressed file is one split, whose positions are not file offsets.
         let listed = self.split.end ?? (self.split.start == 0 ? self.split.weightBytes : 0)
         if status.size < listed {
             throw ConnectorError.changed(self.path, "shrank below \(listed) bytes after it was listed")
@@ -41,7 +41,7 @@ struct SplitOpening {
         return try self.makeReader(file, isUnsized ? nil : status, content)
     }
 
-    /// Takes over the descriptor of a pipe, and waits for its first bytes.
+    /// Takes ownership of the descriptor of a pipe, and waits for its first bytes.
     func makeReader(pipe descriptor: Int32) throws(ConnectorError) -> any SourceReader {
         let pipe = try self.open(pipe: descriptor)
         let content: FileContent
@@ -63,7 +63,9 @@ struct SplitOpening {
 
     private var isOfLines: Bool { if case .lines = self.framing { true } else { false } }
 
-    /// `status`: Nil for what has no size, and can't be read again.
+    /// Creates the reader for an open file.
+    ///
+    /// `status` is nil for input that has no size and cannot be read again.
     func makeReader(
         _ file: consuming OpenFile,
         _ status: FileStatus?,
@@ -85,19 +87,21 @@ struct SplitOpening {
         }
     }
 
-    /// A stream goes on where it was, in bytes as they are delivered; what is before them must be made again.
+    /// Creates a reader that starts at the split's position.
+    ///
+    /// Positions refer to the delivered bytes, so the earlier bytes must be produced again and skipped.
     private func reader<Supply: ByteSupply & ~Copyable>(
         _ supply: consuming Supply
     ) throws(ConnectorError) -> any SourceReader {
         var supply = supply
         try supply.skip(to: self.split.start - Int64(ZeroHole.minimum), of: self.path)
         let zeros = try supply.countZeros(before: self.split.start)
-        // This reports content that ends before the start.
+        // This throws if the content ends before the start.
         try supply.skip(to: self.split.start, of: self.path)
         return FramedReader(supply, path: self.path, framing: self.framing, end: Int64.max, precedingZeros: zeros)
     }
 
-    /// What was compressed is looked at like a file.
+    /// Creates the reader for a compressed file, detecting the format of its content as for any other file.
     private func compressedReader(
         _ supply: consuming CompressedSupply,
         _ format: CompressionFormat
@@ -146,7 +150,7 @@ extension SplitOpening {
         }
     }
 
-    /// Whether a file can be cut.
+    /// Returns whether a file can be divided into splits.
     static func isPlain(_ path: String) throws(ConnectorError) -> Bool {
         let file = try self.open(path)
         do {
@@ -157,7 +161,7 @@ extension SplitOpening {
         }
     }
 
-    /// What a file holds.
+    /// Detects the kind of content in a file.
     static func content(
         of file: borrowing OpenFile,
         encoding: TextEncoding?

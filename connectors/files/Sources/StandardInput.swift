@@ -2,16 +2,16 @@ public import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// What is piped into the process, which can be read once.
+/// The standard input of the process, which can be read only once.
 public enum StandardInput {
     private static let reader = Mutex<String?>(nil)
 
-    /// What messages call it.
+    /// The name of standard input in messages.
     static let name = "standard input"
 
-    /// Takes it for somebody, as messages call them.
+    /// Claims standard input for a reader, which `taker` describes in messages.
     ///
-    /// - Throws: Somebody else has it.
+    /// Throws if it is already claimed.
     public static func take(for taker: String) throws(ConnectorError) {
         let holder = self.reader.withLock { reader in
             defer { reader = reader ?? taker }
@@ -32,7 +32,7 @@ public enum StandardInput {
         throw ConnectorError(.user, retry: .never, message)
     }
 
-    /// A descriptor of its own, so that closing it leaves the process's alone.
+    /// Returns a duplicate descriptor, so that closing it does not close the standard input of the process.
     static func open() throws(ConnectorError) -> Int32 {
         let descriptor = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
         guard descriptor >= 0 else { throw SystemFailure.last.error("read \(self.name)") }

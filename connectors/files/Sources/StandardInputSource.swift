@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// Standard input of the process that runs the job: `stdin`.
+/// The `stdin` source, which reads the standard input of the process that runs the job.
 struct StandardInputSource: StreamSource {
     let encoding: TextEncoding?
     let ends: RecordEnds
@@ -11,9 +11,9 @@ struct StandardInputSource: StreamSource {
     var summary: String { StandardInput.name }
     var isBounded: Bool { true }
 
-    // MARK: Jobs that end
+    // MARK: Batch jobs
 
-    /// One, of which nobody knows how large it is.
+    /// Returns a single split of unknown size.
     func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         try StandardInput.checkIsPiped()
         return [Split(id: SplitID(rawValue: 0), resource: StandardInput.name, start: 0, end: nil, weightBytes: 0)]

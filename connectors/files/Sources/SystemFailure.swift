@@ -1,29 +1,29 @@
 internal import ConnectorKit
 private import Glibc
 
-/// A system call that failed.
+/// The error of a failed system call.
 struct SystemFailure: Error {
     let code: Int32
 
-    /// What the last call of this thread left behind.
+    /// The error of this thread's most recent system call.
     static var last: SystemFailure { SystemFailure(code: errno) }
 
-    /// Whether there is nothing of that name, or not any more: another machine has removed it.
+    /// Whether the file does not exist, which includes a file that another machine has removed.
     var isAbsence: Bool { self.code == ENOENT || self.code == ESTALE }
 
-    /// As people know it: "No space left on device (ENOSPC)".
+    /// A human-readable description, such as "No space left on device (ENOSPC)".
     var reason: String {
         let name = Self.names[self.code] ?? "errno \(self.code)"
         guard let text = unsafe strerror(self.code) else { return name }
         return unsafe "\(String(cString: text)) (\(name))"
     }
 
-    /// Whether the job's author can do something about it, rather than whoever runs the machine.
+    /// The error domain, which indicates whether the job's author or the machine's operator can fix the problem.
     var domain: ConnectorError.Domain {
         [EIO, ENOSPC, EDQUOT, EROFS, EMFILE, ENFILE, ENOMEM, ESTALE].contains(self.code) ? .external : .user
     }
 
-    /// An error that says what was attempted, what happened and what to do.
+    /// Returns an error that states what was attempted, why it failed and what to do.
     func error(_ attempt: String, file: String = #fileID, line: Int = #line) -> ConnectorError {
         let message = "can't \(attempt): \(self.reason); \(self.advice)"
         return ConnectorError(self.domain, retry: .never, message, cause: self, file: file, line: line)

@@ -1,14 +1,16 @@
 internal import ConnectorKit
 private import Glibc
 
-/// Makes UTF-8 of text in another encoding, a buffer at a time.
+/// A converter from another text encoding to UTF-8, which works one buffer at a time.
 protocol TextConverter: AnyObject {
-    /// Bytes of output that any character fits in.
+    /// The number of output bytes that is enough for any character.
     static var roomNeeded: Int { get }
 
-    /// Converts whole characters from the start of `input`, as far as there is room; what isn't one becomes U+FFFD.
+    /// Converts as many whole characters from the start of `input` as fit in `output`.
     ///
-    /// `isLast`: Nothing comes behind the input: characters that aren't complete never will be.
+    /// Invalid sequences become U+FFFD.
+    ///
+    /// `isLast` means that no input follows, so an incomplete character is invalid.
     func convert(
         _ input: UnsafeRawBufferPointer,
         into output: UnsafeMutableRawBufferPointer,
@@ -17,7 +19,7 @@ protocol TextConverter: AnyObject {
 }
 
 extension TextEncoding {
-    /// - Throws: The C library of this machine doesn't have the encoding.
+    /// Creates a converter, and throws if the C library of this machine does not support the encoding.
     func makeConverter(for path: String) throws(ConnectorError) -> any TextConverter {
         switch self {
         case .utf8: return UnicodeConverter(unitBytes: 1, isBigEndian: false)
@@ -34,7 +36,7 @@ extension TextEncoding {
     }
 }
 
-/// Converts UTF-16 and UTF-32; a byte order mark at the beginning is left out.
+/// Converts UTF-16 and UTF-32, dropping a leading byte order mark.
 final class UnicodeConverter: TextConverter {
     static var roomNeeded: Int { 4 }
 
@@ -71,7 +73,7 @@ final class UnicodeConverter: TextConverter {
         return (consumed, produced)
     }
 
-    /// The number of the next character, which needn't be one; nil where more input is needed.
+    /// Returns the next code point, which may be invalid, or nil if more input is needed.
     @inline(__always)
     private func scalar(
         _ input: UnsafeRawBufferPointer,
@@ -101,25 +103,27 @@ final class UnicodeConverter: TextConverter {
     }
 }
 
-/// Converts what the C library knows, which loads a module of its own for each encoding.
+/// Converts the encodings that the C library supports.
+///
+/// The library loads a separate module for each encoding.
 @safe
 final class LibraryConverter: TextConverter {
-    /// One character may stand for several.
+    /// The output space for one input character, which may convert to several.
     static var roomNeeded: Int { 16 }
 
     private static let replacement: [UInt8] = [0xEF, 0xBF, 0xBD]
 
-    /// For an encoding, the variant that has the characters which files often contain although the encoding lacks them.
+    /// The fallback variant of each encoding, which has characters that files often contain but the encoding lacks.
     private static let variants = ["BIG5-HKSCS": "CP950", "GB18030": "CP936", "EUC-JP": "EUC-JP-MS", "CP949": "EUC-KR"]
 
     private let name: String
     private let framing: CharacterFraming
     private let descriptor: iconv_t
 
-    /// Loaded at the first character that the encoding lacks.
+    /// The converter for the variant, which is loaded at the first character that the encoding lacks.
     private lazy var variant = Self.variants[self.name].flatMap { LibraryConverter($0) }
 
-    /// Nil where the library doesn't have the encoding.
+    /// Creates a converter, or returns nil if the library does not support the encoding.
     init?(_ name: String) {
         let descriptor = unsafe iconv_open("UTF-8", name)
         guard let descriptor = unsafe descriptor, Int(bitPattern: descriptor) != -1 else { return nil }
@@ -150,7 +154,7 @@ final class LibraryConverter: TextConverter {
             let next = unsafe Array(input[consumed...].prefix(CharacterFraming.lengthLimit))
             let needsInput = !isLast && (code == EINVAL || next.count < CharacterFraming.lengthLimit)
             guard code != E2BIG, !needsInput, !next.isEmpty, output.count - produced >= Self.roomNeeded else { break }
-            // Encodings with combining marks hold the previous letter back.
+            // Encodings with combining marks buffer the previous character.
             if self.framing == .singleByte { unsafe self.flush(output, &produced) }
             let length = self.framing.invalidLength(next)
             for byte in self.variant?.character(Array(next.prefix(length))) ?? Self.replacement {
@@ -189,7 +193,7 @@ final class LibraryConverter: TextConverter {
         produced = output.count - room
     }
 
-    /// The UTF-8 of one character, or nil if this encoding lacks it or reads it as a control code.
+    /// Returns the UTF-8 of one character, or nil if this encoding lacks it or reads it as a control code.
     private func character(_ bytes: [UInt8]) -> [UInt8]? {
         let output = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.roomNeeded, alignment: 1)
         defer { unsafe output.deallocate() }

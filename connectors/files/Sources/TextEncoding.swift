@@ -1,19 +1,19 @@
 internal import ConnectorKit
 
-/// How characters are written as bytes, where that isn't UTF-8.
+/// The character encoding of a file.
 enum TextEncoding: Hashable, Sendable {
     case utf8
     case utf16(isBigEndian: Bool)
     case utf32(isBigEndian: Bool)
-    /// One that the C library knows by this name.
+    /// An encoding that the C library supports under this name.
     case library(String)
 
-    /// Whether nothing needs to be done.
+    /// Whether the text needs no conversion.
     var isPlain: Bool { self == .utf8 }
 
-    /// An encoding by one of the names that people give it; nil where nobody knows it.
+    /// Creates an encoding from one of its common names, or returns nil if the name is unknown.
     init?(name: String) {
-        // "ISO_8859-1", "iso 8859-1" and "ISO8859-1" are one.
+        // "ISO_8859-1", "iso 8859-1" and "ISO8859-1" name the same encoding.
         let plain = name.lowercased().filter { !"-_ .:".contains($0) }
         switch plain {
         case "utf8", "ascii", "usascii": self = .utf8
@@ -39,17 +39,19 @@ enum TextEncoding: Hashable, Sendable {
         return nil
     }
 
-    /// Of ISO 8859.
+    /// The part numbers of ISO 8859.
     private static let parts = Set((1...16).map(String.init)).subtracting(["12"])
 
-    /// Code pages of DOS and Windows.
+    /// The numbers of the DOS and Windows code pages.
     private static let pages: Set<String> = [
         "437", "737", "775", "850", "852", "855", "857", "858", "860", "861", "862", "863", "864", "865", "866", "869",
         "874",
         "932", "936", "949", "950", "1250", "1251", "1252", "1253", "1254", "1255", "1256", "1257", "1258",
     ]
 
-    /// Where Windows has more characters than the standard of a name, files have them too.
+    /// The C library's name for each common name.
+    ///
+    /// If Windows extends a standard encoding, the extended one is used, because files contain its characters.
     private static let libraryNames = [
         "latin1": "ISO-8859-1", "latin2": "ISO-8859-2", "latin9": "ISO-8859-15", "ansi": "CP1252",
         "macroman": "MACINTOSH",
@@ -66,7 +68,7 @@ enum TextEncoding: Hashable, Sendable {
         "euc-kr",
     ]
 
-    /// What is wrong with a name in a program, as a predicate; nil: nothing.
+    /// Returns the problem with an encoding name in a program, phrased as a predicate, or nil if the name is valid.
     static func problem(withName name: String) -> String? {
         guard TextEncoding(name: name) == nil else { return nil }
         let nearest = NearestName.of(name.lowercased(), among: self.usualNames).map { "did you mean \"\($0)\"? " } ?? ""
@@ -74,13 +76,15 @@ enum TextEncoding: Hashable, Sendable {
             + "\"windows-1252\", \"iso-8859-15\", \"utf-16le\", \"shift_jis\", \"gb18030\""
     }
 
-    /// What a byte order mark says; nil where there is none, or that of UTF-8.
+    /// Detects the encoding from a byte order mark.
+    ///
+    /// Returns nil if there is none or it is the UTF-8 mark.
     init?(mark head: [UInt8]) {
         let bytes = Array(head.prefix(4))
         guard bytes.count >= 2 else { return nil }
         let hasZeros = bytes.count == 4 && bytes[2] == 0 && bytes[3] == 0
         switch (bytes[0], bytes[1]) {
-        // Two zeros behind it would be a character that no text has.
+        // In UTF-16, two zeros after the mark would be a NUL character, which text does not contain.
         case (0xFF, 0xFE): self = hasZeros ? .utf32(isBigEndian: false) : .utf16(isBigEndian: false)
         case (0xFE, 0xFF): self = .utf16(isBigEndian: true)
         case (0, 0) where bytes == [0, 0, 0xFE, 0xFF]: self = .utf32(isBigEndian: true)
@@ -88,10 +92,12 @@ enum TextEncoding: Hashable, Sendable {
         }
     }
 
-    /// Fewer bytes than this say nothing about zeros among them.
+    /// The minimum number of bytes from which the pattern of zeros is meaningful.
     private static let guessLength = 16
 
-    /// UTF-16 without a mark, which of text in Latin letters has zeros at every second place, and none at the others.
+    /// Detects UTF-16 without a byte order mark.
+    ///
+    /// In Latin-script text, every second byte is zero and the other bytes never are.
     init?(guessing head: [UInt8]) {
         guard head.count >= Self.guessLength else { return nil }
         var zeros = (even: 0, odd: 0)

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 
-/// The bytes of a file whose size the system doesn't tell, as of those below `/proc`, or to which somebody may be writing:
-/// until there are no more.
+/// A reader that reads until the end of a file whose size is unknown, such as a file under `/proc` or one that may
+/// still be being written.
 struct UnsizedSupply: ByteSupply, ~Copyable {
     private let file: OpenFile
     private(set) var position: Int64
@@ -35,16 +35,18 @@ struct UnsizedSupply: ByteSupply, ~Copyable {
         return filled
     }
 
-    /// Made anew whenever it is read, it can't be held to what it was.
+    /// Does nothing, because such a file is regenerated on every read and cannot be compared with its earlier state.
     func verifyUnchanged() throws(ConnectorError) {}
 }
 
 extension OpenFile {
-    /// Whether it has content though its size is 0; one that somebody begins to write just now has a size when it does.
+    /// Returns whether the file has content although its size is 0.
+    ///
+    /// A regular file that has just been written to is excluded, because it then has a size.
     func hidesContent(_ status: FileStatus) throws(SystemFailure) -> Bool {
         guard status.size == 0 else { return false }
         var byte: UInt8 = 0
-        // A local's bytes, because a typed error can't pass through the closure's rethrow otherwise.
+        // Use the bytes of a local variable, because a typed error cannot otherwise be rethrown through the closure.
         let count = try unsafe withUnsafeMutableBytes(of: &byte) { buffer throws(SystemFailure) in
             try unsafe self.read(at: 0, into: buffer)
         }

@@ -1,14 +1,14 @@
 internal import CoreTypes
 
-/// What the records look like.
+/// The kind of record to generate.
 enum GeneratedKind: String, CaseIterable, Sendable {
-    /// JSON objects of a web shop, one a line.
+    /// JSON events of a web shop, one per line.
     case events
-    /// Lines of words, of which some are far more frequent than others.
+    /// Lines of words with a skewed frequency distribution.
     case words
 }
 
-/// Records as a function of their number and a seed, on every machine the same.
+/// A generator of records that depend only on their number and a seed, and are the same on every machine.
 struct GeneratedRecords: Hashable, Sendable {
     /// The time of record 0: 2024-01-01T00:00:00Z.
     private static let firstTime: Int64 = 1_704_067_200_000
@@ -19,12 +19,12 @@ struct GeneratedRecords: Hashable, Sendable {
     let kind: GeneratedKind
     let seed: UInt64
 
-    /// How many different users, or words, there are.
+    /// The number of distinct users or words.
     let keyCount: Int
 
-    /// Appends record `number` and its line end.
+    /// Appends record `number` and a newline.
     func append(_ number: Int64, to line: inout [UInt8]) {
-        // Multiplying by an odd number keeps the seeds of different records apart.
+        // Multiplying by an odd number gives different records different seeds.
         var random = SplitMix64(seed: self.seed ^ (UInt64(bitPattern: number) &* 0xD134_2543_DE82_EF95))
         switch self.kind {
         case .events: self.appendEvent(number, &random, to: &line)
@@ -60,16 +60,18 @@ struct GeneratedRecords: Hashable, Sendable {
         }
     }
 
-    /// A key from 0; key k is drawn about 1 / (k + 1) times as often as key 0.
+    /// Returns a random key, numbered from 0.
     ///
-    /// First a power of two, each as likely as the others, then a key between it and the next one: Zipf's law in steps,
-    /// in whole numbers, which are the same everywhere.
+    /// Key k is about 1 / (k + 1) times as frequent as key 0.
+    ///
+    /// It picks a power of two uniformly, and then a key between that power and the next. This approximates Zipf's law
+    /// in steps, using integer arithmetic that is the same on every machine.
     private func skewed(_ random: inout SplitMix64) -> Int {
         let low = 1 << random.next(in: 0..<Int.bitWidth - self.keyCount.leadingZeroBitCount)
         return random.next(in: low..<min(low * 2, self.keyCount + 1)) - 1
     }
 
-    /// Spells a number: one syllable of a consonant and a vowel for each digit to the base of 70.
+    /// Appends the word for a number, with one consonant-vowel syllable for each base-70 digit.
     private static func appendWord(_ number: Int, to line: inout [UInt8]) {
         let consonants = Array("bdfghklmnprstv".utf8)
         let vowels = Array("aeiou".utf8)
@@ -80,7 +82,7 @@ struct GeneratedRecords: Hashable, Sendable {
             line.append(vowels[rest / consonants.count % vowels.count])
             rest /= syllableCount
             if rest == 0 { return }
-            // Without this, "ba" would stand for 0 and be lost at the end of longer words.
+            // Without this, "ba" would represent 0 and never appear at the end of a longer word.
             rest -= 1
         }
     }

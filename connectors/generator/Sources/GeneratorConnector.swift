@@ -1,7 +1,7 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Made-up records for tests and demonstrations: `generate`.
+/// The `generate` connector, which produces synthetic records for tests and demonstrations.
 public struct GeneratorConnector: ConnectorFactory {
     public let declarations = [
         ConnectorDeclaration(

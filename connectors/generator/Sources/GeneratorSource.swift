@@ -1,15 +1,18 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Reads made-up records.
+/// A source of synthetic records.
 ///
-/// A position is the number of a record, shifted, and bytes behind its beginning: whoever reads a block adds bytes to its position,
-/// and nobody knows how long all records before are.
+/// A position holds a record number in its upper bits and a byte offset from the start of that record in its lower
+/// bits. The consumer of a block adds byte counts to the block's position, and the total length of the earlier records
+/// is unknown.
 public struct GeneratorSource: Source {
-    /// Bits for the bytes behind a record's beginning; a trillion records fit into the others.
+    /// The number of bits for the byte offset.
+    ///
+    /// The remaining bits can number a trillion records.
     private static let offsetBits: Int64 = 22
 
-    /// Of a block: bytes that can be told in a position.
+    /// The maximum size of a block, which is the largest offset that a position can hold.
     static var blockBytesLimit: Int { (1 << Int(self.offsetBits)) - 1 }
 
     static func position(of record: Int64) -> Int64 { record << self.offsetBits }
@@ -18,10 +21,12 @@ public struct GeneratorSource: Source {
         (position >> self.offsetBits, Int(position & ((1 << self.offsetBits) - 1)))
     }
 
-    /// About how long a record is: what splits are measured by, because nothing lies on disk.
+    /// The approximate size of a record.
+    ///
+    /// It is used to size splits, because nothing is stored on disk.
     static let recordBytes: Int64 = 100
 
-    /// How many splits there are at most.
+    /// The maximum number of splits.
     private static let splitLimit: Int64 = 100_000
 
     let records: GeneratedRecords
@@ -58,16 +63,16 @@ public struct GeneratorSource: Source {
     }
 }
 
-/// Makes the records of one split.
+/// Generates the records of one split.
 @safe
 final class GeneratorReader: SourceReader {
     private let records: GeneratedRecords
     private var range: Range<Int64>
 
-    /// A record that didn't fit into the last block.
+    /// A record that did not fit in the previous block.
     private var line: [UInt8] = []
 
-    /// `skipping`: Whole records of so many bytes are left out at the beginning.
+    /// Creates a reader that first skips whole records totalling `byteCount` bytes.
     init(records: GeneratedRecords, range: Range<Int64>, skipping byteCount: Int) {
         self.records = records
         self.range = range

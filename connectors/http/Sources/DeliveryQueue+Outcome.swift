@@ -3,7 +3,9 @@ internal import HTTPCore
 extension DeliveryQueue.Outcome {
     private static let excerptLength = 200
 
-    /// Shorter parts of a request are not masked, because they would match ordinary words.
+    /// The minimum length of a masked part of a request.
+    ///
+    /// Shorter parts would match ordinary words.
     private static let secretLengthMinimum = 4
 
     /// Classifies the result of a request.

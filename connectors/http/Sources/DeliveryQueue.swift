@@ -16,12 +16,14 @@ struct DeliveryQueue {
     struct Limits {
         var batchRecordCount = 500
 
+        /// The maximum size of a batch.
+        ///
         /// A larger record is sent in a batch of its own.
         var batchBytes = 1 << 20
         var lingerMilliseconds: Int64 = 0
         var backoffMilliseconds: Int64 = 30_000
 
-        /// A batch that still fails after this time fails the stream.
+        /// The time for which a batch is retried before the stream fails.
         var retryMilliseconds: Int64 = 300_000
     }
 
@@ -32,16 +34,18 @@ struct DeliveryQueue {
     }
 
     enum Input: Hashable {
-        /// ``append(_:)`` has taken records.
+        /// Records were added with ``append(_:)``.
         case appended
         case flush
         case lingerElapsed
         case backoffElapsed
-        /// The time is that of a monotonic clock.
+        /// A request has completed, at the given time of a monotonic clock.
         case completed(Outcome, milliseconds: Int64)
     }
 
     enum Effect: Hashable {
+        /// Sends a batch.
+        ///
         /// A retry has the same number and the same body.
         case send(number: UInt64, body: [UInt8])
         case linger(milliseconds: Int64)
@@ -53,11 +57,15 @@ struct DeliveryQueue {
 
     private enum Phase { case idle, sending, backingOff, failed }
 
+    /// The maximum number of sealed batches.
+    ///
     /// A full queue refuses records, which applies backpressure to the stream.
     static let sealedLimit = 4
     private static let firstBackoffMilliseconds: Int64 = 100
 
-    /// A longer `Retry-After` is shortened to this time.
+    /// The longest `Retry-After` that is honoured.
+    ///
+    /// Longer delays are reduced to it.
     static let retryAfterMillisecondsLimit: Int64 = 3_600_000
 
     private let framing: Framing
@@ -66,13 +74,15 @@ struct DeliveryQueue {
     private var random: SplitMix64
     private var phase = Phase.idle
 
-    /// The batch that takes records.
+    /// The batch to which records are being added.
     private var open: [UInt8] = []
     private var openCount = 0
     private var isOpenDue = false
     private var isLingering = false
 
-    /// Complete bodies; the first one is being sent.
+    /// The complete request bodies.
+    ///
+    /// The first one is being sent.
     private var sealed: [[UInt8]] = []
     private var acceptedCount: UInt64 = 0
     private var failureCount = 0
@@ -85,10 +95,10 @@ struct DeliveryQueue {
         self.random = SplitMix64(seed: seed)
     }
 
-    /// Whether the server has accepted every record that the queue has taken.
+    /// Whether the server has accepted every record that was added to the queue.
     var isEmpty: Bool { self.openCount == 0 && self.sealed.isEmpty }
 
-    /// Takes a record that ends with a line break, unless the queue is full.
+    /// Adds a record that ends with a line break, unless the queue is full.
     mutating func append(_ line: UnsafeRawBufferPointer) -> Bool {
         // An array replaces each line break with a separator, and needs one more byte for its closing bracket.
         let bytes = self.open.count + line.count + (self.framing == .array ? 1 : 0)

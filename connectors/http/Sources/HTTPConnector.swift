@@ -8,6 +8,8 @@ package struct HTTPConnector: ConnectorFactory {
     package let declarations = [SinkConfiguration.declaration]
     private let isForSubmittedProgram: Bool
 
+    /// Creates the connector.
+    ///
     /// The sinks of a submitted program obey the allow-list in every process.
     package init(isForSubmittedProgram: Bool) { self.isForSubmittedProgram = isForSubmittedProgram }
 

@@ -8,7 +8,7 @@ internal import Synchronization
 ///
 /// A checkpoint completes only after every writer has flushed, so it never covers a record that the server has not accepted.
 final class HTTPSink: StreamSink {
-    /// Retries are logged at most once in this time.
+    /// The minimum interval between log messages about retries.
     private static let logIntervalMilliseconds: Int64 = 10_000
 
     private let configuration: SinkConfiguration
@@ -81,6 +81,8 @@ private final class HTTPWriter: StreamWriter, Sendable {
     private let wake: @Sendable () -> Void
     private let state: Mutex<State>
 
+    /// The random prefix of idempotency keys.
+    ///
     /// A restarted stream forms different batches, so its keys must differ from those of earlier writers.
     private let keyPrefix = (0..<2).map { _ in String(UInt64.random(in: 0 ... .max), radix: 16) }.joined()
 

@@ -5,14 +5,16 @@ internal import HTTPCore
 
 /// The settings of an `http-sink`.
 struct SinkConfiguration: Sendable {
-    /// Every request is a copy of this one with a body.
+    /// The template that is copied and given a body for each request.
     private(set) var request: OutboundRequest
     private(set) var limits = DeliveryQueue.Limits()
 
-    /// Nil selects an array for JSON, and lines for other formats.
+    /// The framing, or nil to use an array for JSON and lines for other formats.
     private let framing: DeliveryQueue.Framing?
 
-    /// The sink reads only the status and the start of an error message.
+    /// The limit on response bodies.
+    ///
+    /// The sink needs only the status and the start of an error message.
     private static let responseBytesLimit = 16 << 10
     private static let batchBytesLimit: Int64 = 16 << 20
     private static let millisecondsLimit: Int64 = 30 * 86_400_000
@@ -91,7 +93,7 @@ struct SinkConfiguration: Sendable {
         }
     }
 
-    /// Returns nil for the value nil, which omits the header.
+    /// Returns the header for a setting, or nil if the value is nil, which omits the header.
     private static func header(_ name: String, _ value: SettingValue) throws(InvalidRequest) -> OutboundHeader? {
         switch value {
         case .nil: return nil

@@ -1,14 +1,18 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Kafka's topics: `kafka-topic` reads and writes them, `kafka-stream` is another name for it.
+/// The connector for Kafka topics.
+///
+/// `kafka-topic` reads and writes them, and `kafka-stream` is an alias for it.
 public struct KafkaConnector: ConnectorFactory {
     public let declarations = ["kafka-stream", "kafka-topic"].flatMap { [Self.source($0), Self.sink($0)] }
 
     private let defaults: KafkaDefaults
 
-    /// `defaults`: what calls don't say themselves, as `kafka.brokers` and `kafka.` before a property of librdkafka; names
-    /// that don't begin so are left alone.
+    /// Creates the connector.
+    ///
+    /// `defaults` holds the settings that apply if a call omits them: `kafka.brokers`, and librdkafka properties with
+    /// the prefix `kafka.`. Names without that prefix are ignored.
     public init(defaults: [String: String]) {
         self.defaults = KafkaDefaults(defaults)
     }

@@ -1,7 +1,7 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Standard output: `stdout`.
+/// The `stdout` connector, which writes to standard output.
 public struct StdoutConnector: ConnectorFactory {
     public let declarations = [
         ConnectorDeclaration("stdout", as: [.batchSink], options: OptionDeclaration.writtenFormat + [.sorted]),
@@ -20,7 +20,9 @@ public struct StdoutConnector: ConnectorFactory {
         nil
     }
 
-    /// Sorting and formatting are the engine's.
+    /// Creates the sink of a batch job.
+    ///
+    /// The engine handles sorting and formatting.
     public func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
         try self.accepts(call, as: .batchSink) ? StdoutSink() : nil
     }

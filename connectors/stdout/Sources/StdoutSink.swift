@@ -2,18 +2,20 @@ public import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// Writes records to standard output as they come.
+/// Writes records to standard output as they arrive.
 ///
-/// What is written can't be taken back: output of a job that fails stays, and an attempt that is repeated writes
-/// again. Records are never mixed up with each other, but partitions take turns.
+/// Output cannot be rolled back: the output of a failed job remains, and a retried attempt writes its records again.
+/// The records of different partitions may alternate, but a record is never split.
 public final class StdoutSink: Sink {
-    /// Where it writes.
+    /// The file descriptor to write to.
     private let descriptor: Int32
 
-    /// Held while records are written, so that those of two partitions don't interleave.
+    /// The lock that is held while writing, so that the bytes of two partitions do not interleave.
     private let turn = Mutex(())
 
-    /// Writes to `descriptor`, which stays the caller's; 1 is standard output.
+    /// Creates a sink that writes to `descriptor`, which the caller still owns.
+    ///
+    /// The default is standard output.
     init(descriptor: Int32 = STDOUT_FILENO) {
         self.descriptor = descriptor
     }
@@ -21,7 +23,7 @@ public final class StdoutSink: Sink {
     public var summary: String { "standard output" }
 
     public func prepare() throws(ConnectorError) {
-        // A reader that has gone away is to be an error, not the end of the process.
+        // A closed pipe should cause an error instead of terminating the process.
         signal(SIGPIPE, SIG_IGN)
     }
 
@@ -54,13 +56,13 @@ public final class StdoutSink: Sink {
         }
     }
 
-    /// Waits until writing may be tried again, or throws because it makes no sense.
+    /// Waits until a failed write can be retried, or throws if the error is permanent.
     private func wait(code: Int32, byteCount: Int) throws(ConnectorError) {
         switch code {
         case EINTR:
             return
         case EAGAIN:
-            // Somebody made the other end non-blocking: terminals shared with such programs are.
+            // Another program has made the descriptor non-blocking, which happens with shared terminals.
             var request = pollfd(fd: self.descriptor, events: Int16(POLLOUT), revents: 0)
             unsafe poll(&request, 1, -1)
         case EPIPE:
@@ -88,7 +90,7 @@ public final class StdoutSink: Sink {
     }
 }
 
-/// Collects the records of one partition and writes them many at a time.
+/// Buffers the records of one partition and writes them in batches.
 final class StdoutWriter: SinkWriter {
     private static let bufferLimit = 64 * 1_024
 

@@ -1,6 +1,6 @@
 public import ConnectorKit
 
-/// Writes the results of a stream to standard output as they come: at least once.
+/// Writes the results of a stream to standard output as they arrive, at least once.
 public final class StdoutStreamSink: StreamSink {
     private let sink: StdoutSink
 
@@ -23,7 +23,7 @@ public final class StdoutStreamSink: StreamSink {
     }
 }
 
-/// Writes what it gets at once: somebody may be looking.
+/// Writes records immediately, because a user may be watching the output.
 final class StdoutStreamWriter: StreamWriter {
     private let writer: StdoutWriter
 
@@ -33,7 +33,7 @@ final class StdoutStreamWriter: StreamWriter {
 
     func write(_ records: OutputBlock, from first: Int) throws(ConnectorError) -> Int {
         let writer = self.writer
-        // A typed error can't pass through the closure's rethrow.
+        // A typed error cannot be rethrown through the closure.
         let result = unsafe records.withBytes(from: first) { bytes in
             Result { () throws(ConnectorError) in try unsafe writer.write(bytes) }
         }

@@ -2,7 +2,7 @@ import ConnectorKit
 import CoreTypes
 import Foundation
 
-/// Reads which files a directory has, an object for each: `(directory "/var/log" :format 'json)`.
+/// A connector that lists the files of a directory, one object per file: `(directory "/var/log" :format 'json)`.
 struct DirectoryConnector: ConnectorFactory {
     let declarations = [
         ConnectorDeclaration(
@@ -21,7 +21,7 @@ struct DirectoryConnector: ConnectorFactory {
     func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? { nil }
 }
 
-/// One split: a list of files is read within moments.
+/// A source with a single split, because listing a directory is fast.
 struct DirectorySource: Source {
     let path: String
 
@@ -57,7 +57,7 @@ final class DirectoryReader: SourceReader {
             let attributes = self.names.fileAttributes
             guard attributes?[.type] as? FileAttributeType == .typeRegular else { continue }
             let file = File(path: name, bytes: attributes?[.size] as? UInt64 ?? 0)
-            // Text and a number always have a form in JSON.
+            // A string and a number can always be encoded as JSON.
             guard let line = try? JSONEncoder().encode(file) else { continue }
             lines += line + [UInt8(ascii: "\n")]
         }

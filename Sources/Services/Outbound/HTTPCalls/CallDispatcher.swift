@@ -2,7 +2,9 @@ internal import HTTPCore
 internal import NIOCore
 internal import SecureChannels
 
-/// Runs the calls of one client: it performs the effects of the pool, and follows redirects.
+/// Runs the calls of one client.
+///
+/// It performs the effects of the connection pool and follows redirects.
 ///
 /// SAFETY: all state is accessed on the event loop only.
 final class CallDispatcher: @unchecked Sendable {
@@ -12,7 +14,7 @@ final class CallDispatcher: @unchecked Sendable {
         let completion: OutboundClient.Completion
         var deadline: Scheduled<Void>?
 
-        /// Nil while the call waits in the pool, and between its requests.
+        /// The connection in use, or nil while the call waits in the pool and between its requests.
         var connection: ConnectionPool.ConnectionID?
         var wasSent = false
         var redirectCount = 0
@@ -54,7 +56,9 @@ final class CallDispatcher: @unchecked Sendable {
 
     func cancel(_ id: ConnectionPool.CallID) { self.fail(id, .cancelled) }
 
-    /// Reading the system's authorities takes time, so only the first HTTPS call does it.
+    /// Returns the TLS context.
+    ///
+    /// It is created by the first HTTPS call, because loading the system's certificate authorities is slow.
     func tlsContext() throws(TLSError) -> TLSContext {
         if let tls { return tls }
         let tls = try TLSContext.client(trusting: self.configuration.authoritiesPath)
@@ -62,7 +66,9 @@ final class CallDispatcher: @unchecked Sendable {
         return tls
     }
 
-    /// Every request passes through here, including the one after a redirect.
+    /// Validates the request of a call and acquires a connection for it.
+    ///
+    /// Every request passes through here, including one that follows a redirect.
     private func acquire(for id: ConnectionPool.CallID) {
         guard let request = self.calls[id]?.request else { return }
         do { try request.validate() } catch { return self.fail(id, .invalidRequest(error.description)) }
@@ -106,7 +112,7 @@ final class CallDispatcher: @unchecked Sendable {
         call.completion(.failure(OutboundError(reason, origin: origin, redirectedFrom: first, wasSent: call.wasSent)))
     }
 
-    // MARK: Events of connections
+    // MARK: Connection events
 
     func release(_ id: ConnectionPool.ConnectionID) { self.step(.release(id)) }
 
@@ -135,7 +141,9 @@ final class CallDispatcher: @unchecked Sendable {
         }
     }
 
-    /// `isStale` means that a reused connection ended before a response started.
+    /// Fails or retries a call.
+    ///
+    /// `isStale` means that a reused connection closed before a response started.
     func receive(_ reason: OutboundError.Reason, for id: ConnectionPool.CallID, isStale: Bool) {
         guard isStale, let call = self.calls[id], call.retryCount < Self.retryLimit, let connection = call.connection,
             let hasSent = self.connections[connection]?.hasSent, call.request.isIdempotent || !hasSent

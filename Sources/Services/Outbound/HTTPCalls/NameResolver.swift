@@ -26,7 +26,9 @@ final class SystemResolver: NameResolver {
 
     private static let threadLimit = 16
 
-    /// A lookup beyond this limit fails with `overloaded`.
+    /// The maximum number of waiting lookups.
+    ///
+    /// Further lookups fail with `overloaded`.
     private static let waitingLimit = 4_096
 
     private let state = Mutex(State())

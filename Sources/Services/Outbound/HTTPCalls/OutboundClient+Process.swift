@@ -7,7 +7,9 @@ internal import HTTPCore
 extension OutboundClient {
     private static let variable = "WEIR_ALLOWED_HOSTS"
 
-    /// The client for programs that this process runs: restricted on a node and in its workers, and otherwise not.
+    /// The client for programs that this process runs.
+    ///
+    /// It is restricted on a node and in its workers, and unrestricted elsewhere.
     package static var shared: OutboundClient { self.allowList == nil ? self.unrestricted : self.restricted }
 
     /// The client for submitted programs, which is restricted even in a program that has called `cluster:join`.
@@ -15,7 +17,9 @@ extension OutboundClient {
 
     private static let unrestricted = OutboundClient(Configuration(policy: .unrestricted))
 
-    /// A malformed list allows nothing.
+    /// The allow-list from the environment.
+    ///
+    /// A malformed list allows no hosts.
     private static let allowList: HostPolicy? = {
         guard let text = unsafe getenv(OutboundClient.variable) else { return nil }
         return (try? HostPolicy(unsafe String(cString: text))) ?? .closed

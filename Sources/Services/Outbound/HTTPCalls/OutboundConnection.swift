@@ -21,13 +21,15 @@ final class OutboundConnection: ChannelInboundHandler, @unchecked Sendable {
         var isWritten = false
     }
 
-    /// Many servers close an idle connection after 5 s, and a request that crosses that close is lost.
+    /// The time after which an idle connection is closed.
+    ///
+    /// Many servers close theirs after 5 s, and a request that races with that close is lost.
     private static let idleTimeout = TimeAmount.seconds(4)
 
-    /// The time for connecting to one address if the name has further ones.
+    /// The connect timeout for one address if the name has more addresses to try.
     private static let fallbackTimeout = TimeAmount.seconds(2)
 
-    /// Further addresses of a name are ignored.
+    /// The maximum number of addresses of a name that are tried.
     private static let addressLimit = 8
 
     private let id: ConnectionPool.ConnectionID

@@ -15,7 +15,7 @@ extension OutboundRequest {
     }
 }
 
-/// The arguments of an HTTP builtin, by the names that they have in the map of `http-request`.
+/// The arguments of an HTTP builtin, keyed by their names in the map that `http-request` takes.
 private struct RequestArguments {
     private var values: [String: Value] = [:]
     private var method = "GET"

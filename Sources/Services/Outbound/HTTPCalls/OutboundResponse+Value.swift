@@ -52,6 +52,8 @@ extension OutboundResponse {
         }
     }
 
+    /// Returns an undecodable body as a string, or throws if the status is a success.
+    ///
     /// Error pages often have a wrong content type, and the program needs their status more than their body.
     private func undecoded(_ reason: String, in arena: inout Arena) throws(EvaluationError.Code) -> Value {
         guard self.isSuccess else { return try arena.string(self.body) }

@@ -9,7 +9,9 @@ package struct ConnectionPool: Sendable {
         package var connectionCount = 512
         package var connectionCountPerOrigin = 128
 
-        /// A call beyond one of these limits is refused.
+        /// The maximum numbers of waiting calls, in total and per origin.
+        ///
+        /// Further calls are refused.
         package var waitingCount = 16_384
         package var waitingCountPerOrigin = 4_096
 
@@ -29,7 +31,7 @@ package struct ConnectionPool: Sendable {
     package enum Effect: Hashable, Sendable {
         case open(ConnectionID, for: CallID)
         case reuse(ConnectionID, for: CallID)
-        /// An idle connection is closed to make room for one to another origin.
+        /// An idle connection is closed so that a connection to another origin can be opened.
         case evict(ConnectionID)
         case refuse(CallID)
     }
@@ -43,11 +45,11 @@ package struct ConnectionPool: Sendable {
     private var groups: [Origin: Group] = [:]
     private var origins: [ConnectionID: Origin] = [:]
 
-    /// The least recently used connection is first.
+    /// The idle connections, least recently used first.
     private var idle: [(id: ConnectionID, origin: Origin)] = []
     private var waitingCount = 0
 
-    /// Numbers both connections and tickets.
+    /// The counter that numbers both connections and tickets.
     private var serial: UInt64 = 0
 
     package init(limits: Limits) { self.limits = limits }
@@ -73,6 +75,8 @@ package struct ConnectionPool: Sendable {
         }
     }
 
+    /// Assigns a connection to a call.
+    ///
     /// Returns no effects if the call has to wait.
     private mutating func assign(_ call: CallID, _ origin: Origin) -> [Effect] {
         // The server is least likely to have closed the most recently used connection.
@@ -121,7 +125,9 @@ package struct ConnectionPool: Sendable {
         }
     }
 
-    /// One input frees at most one connection, so it admits at most one call.
+    /// Admits the oldest waiting call that can proceed.
+    ///
+    /// One input frees at most one connection, so at most one call is admitted.
     private mutating func admitWaitingCall() -> [Effect] {
         guard self.waitingCount > 0 else { return [] }
         var oldest: (ticket: UInt64, call: CallID, origin: Origin)?

@@ -5,9 +5,11 @@
 package struct HostPolicy: Hashable, Sendable {
     private enum Pattern: Hashable {
         case name(String)
-        /// `*.example.com` is the suffix `.example.com`.
+        /// A domain suffix.
+        ///
+        /// The entry `*.example.com` is stored as `.example.com`.
         case suffix(String)
-        /// `*`: every name, and every global address.
+        /// The entry `*`, which matches every name and every global address.
         case any
         case network(IPNetwork)
     }
@@ -17,7 +19,7 @@ package struct HostPolicy: Hashable, Sendable {
         let port: UInt16?
     }
 
-    /// Nil if every host is allowed.
+    /// The entries of the allow-list, or nil if every host is allowed.
     private let entries: [Entry]?
 
     package static let unrestricted = HostPolicy(entries: nil)
@@ -56,13 +58,13 @@ package struct HostPolicy: Hashable, Sendable {
         self.entries?.filter { $0.port == nil || $0.port == origin.port }.map(\.pattern)
     }
 
-    /// Whether an entry names the host and the port of a URL.
+    /// Returns whether an entry matches the host and port of a URL.
     package func allows(_ origin: Origin) -> Bool {
         guard let patterns = self.patterns(for: origin) else { return true }
         return patterns.contains { Self.matches($0, origin.host) }
     }
 
-    /// Whether a call to `origin` may connect to `address`.
+    /// Returns whether a call to `origin` may connect to `address`.
     package func allows(_ address: IPAddress, for origin: Origin) -> Bool {
         guard let patterns = self.patterns(for: origin) else { return true }
         guard self.allows(origin) else { return false }

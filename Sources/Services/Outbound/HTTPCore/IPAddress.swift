@@ -12,7 +12,9 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         case special
     }
 
-    /// A stored `UInt128` needs 16-byte alignment, which Swift 6.3 does not provide in all heap objects.
+    /// The upper half of the address.
+    ///
+    /// A stored `UInt128` would need 16-byte alignment, which Swift 6.3 does not provide in all heap objects.
     private let high: UInt64
     private let low: UInt64
 
@@ -69,7 +71,9 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         return scope == .loopback ? .special : scope
     }
 
-    /// The first network that contains an address gives its scope.
+    /// The scopes of well-known networks.
+    ///
+    /// The first network that contains an address determines its scope.
     private static let scopes: [(network: IPNetwork, scope: Scope)] = {
         let special = "0.0.0.0/8 169.254.0.0/16 192.0.0.0/24 224.0.0.0/3 100.100.100.200 168.63.129.16 fd00:ec2::/32"
         let table: [(String, Scope)] = [
@@ -86,7 +90,9 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         }
     }()
 
-    /// Leading zeros are refused, because the C library reads them as octal.
+    /// Parses an IPv4 address.
+    ///
+    /// Leading zeros are rejected, because the C library reads them as octal.
     private static func version4(_ text: ArraySlice<UInt8>) -> UInt32? {
         let parts = text.split(separator: UInt8(ascii: "."), omittingEmptySubsequences: false)
         guard parts.count == 4 else { return nil }
@@ -127,7 +133,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// The addresses that have a common prefix.
+/// A range of addresses with a common prefix.
 struct IPNetwork: Hashable, Sendable {
     private let base: IPAddress
     private let hostBitCount: Int

@@ -7,7 +7,7 @@ package struct Origin: Hashable, Sendable, CustomStringConvertible {
         case name(String)
         case address(IPAddress)
 
-        /// RFC 1035, with a final dot.
+        /// The maximum length of a name, including a final dot (RFC 1035).
         private static let nameBytesLimit = 254
 
         /// Parses a name, an IPv4 address, or an IPv6 address in brackets.

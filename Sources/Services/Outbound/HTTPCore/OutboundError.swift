@@ -1,11 +1,11 @@
-/// The reason why a text is not a valid URL, header or entry of an allow-list.
+/// The reason why a string is not a valid URL, header or allow-list entry.
 package struct InvalidRequest: Error, Hashable, Sendable, CustomStringConvertible {
     package let description: String
 
     package init(_ description: String) { self.description = description }
 }
 
-/// The reason why a call has no response.
+/// The reason why a call received no response.
 ///
 /// The description contains no path, query or header value.
 package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -35,7 +35,7 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
     /// The server of the first request, if a redirect has led to another one.
     package let redirectedFrom: Origin?
 
-    /// False if no request of the call can have reached a server.
+    /// Whether a request of the call may have reached a server.
     package let wasSent: Bool
 
     package init(_ reason: Reason, origin: Origin, redirectedFrom: Origin? = nil, wasSent: Bool = false) {

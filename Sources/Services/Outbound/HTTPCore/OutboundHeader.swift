@@ -3,12 +3,12 @@ package struct OutboundHeader: Hashable, Sendable {
     package let name: String
     package let value: String
 
-    /// These headers define the destination and the framing of a request.
+    /// The headers that callers may not set, because they define the destination and framing of a request.
     private static let reserved: Set<String> = [
         "host", "content-length", "transfer-encoding", "connection", "upgrade", "expect", "te", "trailer",
     ]
 
-    /// Creates a header that the parser of a response has validated, or that the client itself sets.
+    /// Creates a header without validation, for one that the response parser has validated or that the client sets.
     package init(unchecked name: String, _ value: String) {
         self.name = name.lowercased()
         self.value = value
@@ -30,7 +30,7 @@ package struct OutboundHeader: Hashable, Sendable {
         }
     }
 
-    /// RFC 9110, section 5.6.2.
+    /// Returns whether `text` is a token as defined in RFC 9110, section 5.6.2.
     static func isToken(_ text: String) -> Bool {
         !text.isEmpty && text.utf8.allSatisfy { $0.isAlphanumeric(or: "!#$%&'*+-.^_`|~") }
     }

@@ -8,14 +8,16 @@ package struct OutboundRequest: Hashable, Sendable {
     /// The W3C trace context, which is sent unless `headers` has one.
     package var traceparent: String?
 
-    /// The time for the whole call, including the wait for a connection and all redirects.
+    /// The timeout of the whole call, including the wait for a connection and all redirects.
     package var timeoutMilliseconds: Int64 = 30_000
     package var responseBytesLimit = 16 << 20
 
     /// Whether a body beyond the limit is truncated instead of failing the call.
     package var truncatesResponse = false
 
-    /// With 0, a redirect is returned as the response.
+    /// The maximum number of redirects to follow.
+    ///
+    /// If it is 0, a redirect is returned as the response.
     package var redirectLimit = 5
 
     /// Whether a redirect that would turn the request into a `GET` is returned as the response.
@@ -27,7 +29,9 @@ package struct OutboundRequest: Hashable, Sendable {
     package static let bodyBytesLimit = 64 << 20
     package static let headerBytesLimit = 64 << 10
 
-    /// Any other header may be a credential, such as `x-api-key`, and is not sent to another origin.
+    /// The headers that are kept in a redirect to another origin.
+    ///
+    /// Any other header may be a credential, such as `x-api-key`.
     private static let crossOriginHeaders: Set<String> = [
         "accept", "accept-language", "content-type", "range", "traceparent", "user-agent",
     ]

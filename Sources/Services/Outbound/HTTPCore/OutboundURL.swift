@@ -105,7 +105,7 @@ package enum URLEncoding {
         self.encode(bytes) { $0.isAlphanumeric(or: "-._~") }
     }
 
-    /// Encodes what a request line cannot contain, and keeps existing escapes.
+    /// Encodes the characters that a request line cannot contain, and keeps existing escapes.
     static func encodeTarget(_ bytes: ArraySlice<UInt8>) -> String {
         self.encode(bytes) { $0.isAlphanumeric(or: "-._~!$&'()*+,;=:@/?%[]") }
     }

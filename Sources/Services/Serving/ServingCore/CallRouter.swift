@@ -6,11 +6,15 @@ package import FluentSyntax
 /// A call is retried only if it provably never started, or if its operation is idempotent.
 package struct CallRouter: Sendable {
     package enum Input: Sendable {
-        /// An unknown service is awaited until `graceEnd`; a call with an empty operation only awaits the service.
+        /// A new call.
+        ///
+        /// It waits for an unknown service until `graceEnd`. A call with an empty operation only waits for the service.
         case call(id: UInt64, RemoteCall, deadline: Int64, graceEnd: Int64)
         case announced(Announcement, by: UInt32)
         case replied(attempt: UInt64, CallReply)
-        /// `wereSent` is false if the pending messages certainly did not reach the node.
+        /// A node was lost.
+        ///
+        /// `wereSent` is false if the pending messages certainly did not reach it.
         case lost(UInt32, wereSent: Bool)
         case tick
     }
@@ -32,7 +36,7 @@ package struct CallRouter: Sendable {
         let deadline: Int64
         let graceEnd: Int64
 
-        /// The nodes that have refused it since it last waited.
+        /// The nodes that have refused the call since it last waited.
         var refusers: [UInt32] = []
         var overloadCount = 0
         var lossCount = 0
@@ -47,13 +51,13 @@ package struct CallRouter: Sendable {
     /// Calls for which no instance is ready.
     private var waiting: [Pending] = []
 
-    /// The services of lost nodes, which remain defined until these times.
+    /// The services of lost nodes, each with the time until which it remains defined.
     private var orphans: [String: Int64] = [:]
 
     package static let depthLimit = 16
     package static let pendingLimit = 65_536
 
-    /// A node that has announced nothing for this long is lost.
+    /// The time without an announcement after which a node is considered lost.
     package static let silenceMilliseconds: Int64 = 4_000
     private static let orphanMilliseconds: Int64 = 10_000
     package static let retryMilliseconds: Int64 = 20
@@ -61,7 +65,7 @@ package struct CallRouter: Sendable {
 
     package init(itself: UInt32, seed: UInt64) {
         (self.itself, self.random) = (itself, SplitMix64(seed: seed))
-        // Replies to an earlier process have other numbers.
+        // A random start keeps replies addressed to an earlier process from matching new attempts.
         self.lastAttempt = self.random.next() >> 2
     }
 
@@ -74,7 +78,7 @@ package struct CallRouter: Sendable {
 
     package func isPending(attempt: UInt64) -> Bool { self.attempts[attempt] != nil }
 
-    /// The time by which a tick is needed.
+    /// Returns the time by which the next tick is needed.
     package func nextTick(after now: Int64) -> Int64 {
         self.attempts.values.reduce(self.waiting.isEmpty ? .max : now + Self.retryMilliseconds) {
             min($0, $1.pending.deadline)
@@ -153,7 +157,7 @@ package struct CallRouter: Sendable {
         return [.send(attempt: self.lastAttempt, call, to: chosen.node, timeoutMilliseconds: pending.deadline - now)]
     }
 
-    /// The less busy of two random instances.
+    /// Returns the less busy of two random instances.
     private mutating func choose(
         among candidates: [(node: UInt32, rank: Int, isIdempotent: Bool)]
     ) -> (node: UInt32, rank: Int, isIdempotent: Bool) {
@@ -237,7 +241,9 @@ extension CallRouter.Pending {
 }
 
 extension AnnouncedInstance {
-    /// Instances of the lowest rank receive the calls; nil if this one receives none.
+    /// Returns the rank of this instance, or nil if it accepts no calls from the job.
+    ///
+    /// Calls go to the instances with the lowest rank.
     fileprivate func rank(forCallerOf job: UInt64) -> Int? {
         switch self.state {
         case .healthy: 0

@@ -14,10 +14,10 @@ package struct CircuitBreaker: Sendable {
     /// The time of the failure that last opened the circuit; nil while it is closed.
     private var lastOpening: Int64?
 
-    /// The time at which it last stopped being closed; nil while it is closed.
+    /// The time at which the circuit last left the closed state, or nil while it is closed.
     package private(set) var openSince: Int64?
 
-    /// Consecutive failures, including failed trials.
+    /// The number of consecutive failures, including failed trials.
     package private(set) var failureCount: Int64 = 0
     package private(set) var lastFailure: String?
     package private(set) var rejectedCount = 0
@@ -25,10 +25,14 @@ package struct CircuitBreaker: Sendable {
     private var trial: BreakerPermit?
     private var lastNumber: Int64
 
-    /// Permits up to this number were issued before the last change of state, so their results are ignored.
+    /// The number of the last permit issued before the most recent state change.
+    ///
+    /// Results of permits up to it are ignored.
     private var staleNumber: Int64
 
-    /// Permits are numbered after `firstNumber`, which keeps those of a replayed journal from matching new ones.
+    /// Creates a closed breaker.
+    ///
+    /// Permit numbers start after `firstNumber`, so that permits from a replayed journal do not match new ones.
     package init(_ settings: BreakerSettings, firstNumber: Int64 = 0) {
         (self.settings, self.lastNumber, self.staleNumber) = (settings, firstNumber, firstNumber)
     }
@@ -40,7 +44,7 @@ package struct CircuitBreaker: Sendable {
         return now < opening + self.settings.halfOpenMilliseconds ? .open : .halfOpen
     }
 
-    /// The time until a call may be admitted; 0 if one is admitted now.
+    /// Returns the time until a call may be admitted, or 0 if one is admitted now.
     package mutating func millisecondsUntilTrial(at now: Int64) -> Int64 {
         guard self.state(at: now) != .closed, let opening = self.lastOpening else { return 0 }
         return max(0, (self.trial?.deadline ?? opening + self.settings.halfOpenMilliseconds) - now)

@@ -5,11 +5,13 @@ package struct RateLimiter: Sendable {
         var count: Int64
     }
 
-    /// Two generations: if the newer one is full, the keys that were not seen during it are forgotten.
+    /// The windows, in two generations.
+    ///
+    /// When the newer generation is full, the keys that it does not contain are dropped.
     private var (newer, older): ([[UInt8]: Window], [[UInt8]: Window]) = ([:], [:])
     private let generationLimit: Int
 
-    /// A longer key is shortened to its start and a hash of the rest.
+    /// The key length above which a key is truncated and a hash is appended.
     private static let keyBytesLimit = 128
 
     package init(generationLimit: Int = 100_000) { self.generationLimit = generationLimit }

@@ -6,7 +6,9 @@ internal import FluentSyntax
 /// The most specific route wins, segment by segment: a literal before a parameter, and a parameter before `*`.
 package struct RouteTable: Sendable {
     package enum Match: Sendable {
-        /// The index of the route in its definition, and its decoded parameters; that of `*` is named `*`.
+        /// The index of the route in its definition, and its decoded parameters.
+        ///
+        /// The wildcard parameter is named `*`.
         case route(Int, parameters: [(name: String, value: [UInt8])])
         /// The path exists, but only for these methods.
         case otherMethods([String])
@@ -23,7 +25,9 @@ package struct RouteTable: Sendable {
         }
     }
 
-    /// `path` is not decoded; it is split first, so that `%2F` stays inside its segment.
+    /// Returns the route for a request.
+    ///
+    /// `path` must still be percent-encoded: it is split before decoding, so that `%2F` stays inside its segment.
     package func match(_ method: String, path: Substring) -> Match {
         var path = path
         return path.withUTF8 { unsafe self.match(method, $0) }
@@ -44,7 +48,9 @@ package struct RouteTable: Sendable {
         return allowed.isEmpty ? .notFound : .otherMethods(Set(allowed + ["OPTIONS"]).sorted())
     }
 
-    /// Returns nil if the pattern does not match; one trailing slash is ignored.
+    /// Returns the parameters of a path, or nil if the pattern does not match.
+    ///
+    /// One trailing slash is ignored.
     private static func parameters(
         of segments: [RoutePattern.Segment],
         in path: UnsafeBufferPointer<UInt8>

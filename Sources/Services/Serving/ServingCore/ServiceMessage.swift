@@ -4,20 +4,20 @@ internal import WireFormat
 /// One instance of a service, as its node announces it.
 package struct AnnouncedInstance: Hashable, Sendable {
     package enum State: String, Codable, Sendable {
-        /// It is binding its port, or waiting for the first results of its health checks.
+        /// The instance is binding its port or waiting for the first results of its health checks.
         case starting
         case healthy
         case unhealthy
-        /// Its program is being replaced.
+        /// The instance's program is being replaced.
         case draining
-        /// It cannot serve, for example because its port is in use.
+        /// The instance cannot serve, for example because its port is in use.
         case failed
     }
 
     package var service: String
     package var job: UInt64
 
-    /// Grows as the program's top level defines more.
+    /// A number that increases as the program's top level adds definitions.
     package var revision: Int64 = 0
     package var state: State
 
@@ -35,11 +35,15 @@ package struct AnnouncedInstance: Hashable, Sendable {
     }
 }
 
-/// Everything that one node serves; it is sent after every change, and once a second.
+/// The list of everything that one node serves.
+///
+/// It is sent after every change and once a second.
 package struct Announcement: Hashable, Sendable {
-    /// Changes whenever the node's process restarts.
+    /// A value that changes whenever the node's process restarts.
     package var incarnation: UInt64
 
+    /// The identifier of the node's network.
+    ///
     /// Nodes with the same value share their ports.
     package var network = ""
     package var ports: [UInt16] = []
@@ -55,7 +59,7 @@ package struct RemoteCall: Hashable, Sendable {
     package var service: String
     package var operation: String
 
-    /// An encoded list.
+    /// The arguments, as an encoded list.
     package var arguments: [UInt8]
 
     /// The job of the caller, whose calls a draining instance of the same job still accepts.
@@ -84,8 +88,10 @@ package enum CallReply: Hashable, Sendable {
 /// A message between the service hosts of two nodes; it may be lost, but is never duplicated.
 package enum ServiceMessage: Hashable, Sendable {
     case announcement(Announcement)
-    /// A node has started, and asks for the announcements of the others.
+    /// A request from a newly started node for the announcements of the other nodes.
     case greeting
+    /// A call of an operation.
+    ///
     /// The timeout is relative, because the clocks of nodes differ.
     case call(id: UInt64, RemoteCall, timeoutMilliseconds: Int64)
     case reply(id: UInt64, CallReply)
@@ -116,7 +122,9 @@ package enum ServiceMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Returns nil for bytes that are not a message; later versions may append fields.
+    /// Decodes a message, or returns nil if the bytes are invalid.
+    ///
+    /// Later versions may append fields.
     package init?(_ bytes: [UInt8]) {
         var reader = MessageReader(bytes)
         do throws(MessageError) {

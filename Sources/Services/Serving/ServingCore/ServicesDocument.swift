@@ -5,10 +5,12 @@ package struct ServicesDocument: Codable, Hashable, Sendable {
         package let name: String
         package let requests: Int
 
-        /// Responses with a status from 500, and failed operations.
+        /// The number of responses with a status of 500 or above, and of failed operations.
         package let errors: Int
 
-        /// Upper bounds from the buckets of the histogram; nil without requests or beyond the last bucket.
+        /// The latency percentiles, as upper bounds of histogram buckets.
+        ///
+        /// They are nil if there were no requests or the percentile is beyond the last bucket.
         package let p50Milliseconds: Double?
         package let p99Milliseconds: Double?
 
@@ -28,7 +30,7 @@ package struct ServicesDocument: Codable, Hashable, Sendable {
         package var address: String?
         package var inFlight = 0
 
-        /// The average over the last few seconds.
+        /// The request rate, averaged over the last few seconds.
         package var requestsPerSecond = 0.0
         package var total = Endpoint(name: "", requests: 0, errors: 0, p50Milliseconds: nil, p99Milliseconds: nil)
         package var endpoints: [Endpoint] = []
@@ -43,7 +45,7 @@ package struct ServicesDocument: Codable, Hashable, Sendable {
         package let job: String
         package let node: UInt32
 
-        /// Nil while the check passes.
+        /// The reason for the failure, or nil while the check passes.
         package let failure: String?
 
         /// The time of the last change between passing and failing, in milliseconds since 1970.
@@ -62,7 +64,7 @@ package struct ServicesDocument: Codable, Hashable, Sendable {
         /// `closed`, `open` or `half-open`.
         package let state: String
 
-        /// Milliseconds since 1970; nil while it is closed.
+        /// The time at which the circuit opened, in milliseconds since 1970, or nil while it is closed.
         package var openSince: Int64?
         package var nextTrialMilliseconds: Int64 = 0
         package var consecutiveFailures: Int64 = 0

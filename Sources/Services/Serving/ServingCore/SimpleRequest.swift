@@ -2,8 +2,8 @@ package import Engine
 
 /// A small, complete HTTP/1.1 request in the form that nearly all clients send.
 ///
-/// It recognises a strict subset of what NIOHTTP1 accepts, and never refuses a request: anything else is left to
-/// NIOHTTP1.
+/// The parser recognises a strict subset of what NIOHTTP1 accepts. It never rejects a request; all other input is left
+/// to NIOHTTP1.
 package struct SimpleRequest: Sendable {
     package enum Method: String, CaseIterable, Sendable {
         case get = "GET"
@@ -100,7 +100,9 @@ private struct Scanner {
 }
 
 extension Bytes {
-    /// For printable ASCII, and a `text` of small letters and hyphens.
+    /// Compares printable ASCII with `text`, ignoring case.
+    ///
+    /// `text` must consist of lower-case letters and hyphens.
     @inline(__always)
     fileprivate func equalsLowercase(_ text: StaticString) -> Bool {
         self.count == text.utf8CodeUnitCount

@@ -30,7 +30,9 @@ final class CallDispatcher: Sendable {
     private let state: Mutex<State>
     private let clock = SystemMonotonicClock()
 
-    /// `needsTick` is called if ``tick(nextBy:)`` is due before the time that it last returned.
+    /// Creates a dispatcher.
+    ///
+    /// `needsTick` is called if ``tick(nextBy:)`` becomes due before the time that it last returned.
     init(itself: UInt32, transmit: Transmit?, needsTick: @escaping @Sendable () -> Void) {
         (self.itself, self.transmit, self.needsTick) = (itself, transmit, needsTick)
         self.state = Mutex(State(router: CallRouter(itself: itself, seed: SystemEntropy().next())))
@@ -38,7 +40,7 @@ final class CallDispatcher: Sendable {
 
     var announcements: [(node: UInt32, announcement: Announcement)] { self.state.withLock { $0.router.announcements } }
 
-    /// The calls from this node that have not completed.
+    /// The number of calls from this node that have not completed.
     var pendingCount: Int { self.state.withLock { $0.completions.count } }
 
     func serve(_ instances: [String: ServiceInstance]) { self.state.withLock { $0.instances = instances } }
@@ -96,7 +98,7 @@ final class CallDispatcher: Sendable {
             case .send(let attempt, let call, self.itself, let timeout):
                 self.answer(call, attempt: attempt, from: self.itself, timeoutMilliseconds: timeout)
             case .send(let attempt, let call, let node, let timeout):
-                // An attempt that was reported as not sent has been retried elsewhere, and must not leave now.
+                // An attempt that was reported as not sent has been retried elsewhere, so it must not be sent now.
                 self.transmit?(ServiceMessage.call(id: attempt, call, timeoutMilliseconds: timeout).encoded, node) {
                     self.state.withLock { $0.router.isPending(attempt: attempt) }
                 }

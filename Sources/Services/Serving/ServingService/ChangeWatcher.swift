@@ -6,11 +6,11 @@ internal import NIOCore
 internal import NIOPosix
 internal import Synchronization
 
-/// Answers the long polls of event streams that watch maps, from this node's copy of the data.
+/// Serves the long polls of event streams that watch maps, from this node's copy of the data.
 ///
 /// Isolation: any thread.
 final class ChangeWatcher: DataFollower {
-    /// A poll that is answered once: by changes, by its timeout, or because the client has disconnected.
+    /// A poll that completes once: when changes arrive, when it times out, or when the client disconnects.
     final class Poll: Sendable {
         private let completion: Mutex<StoreReader.Completion?>
 
@@ -19,7 +19,9 @@ final class ChangeWatcher: DataFollower {
         func complete(_ outcome: CallOutcome) { self.completion.withLock { $0.take() }?(outcome) }
     }
 
-    /// Streams that watch the same maps from the same version share one lookup.
+    /// The maps and version that a poll watches.
+    ///
+    /// Streams at the same position share one lookup.
     private struct Position: Hashable {
         let maps: [String]
         let after: UInt64
@@ -27,7 +29,7 @@ final class ChangeWatcher: DataFollower {
     }
 
     private struct Group {
-        /// The version up to which none of its maps has changed.
+        /// The version up to which none of the group's maps has changed.
         var checked: UInt64
         let deadline: Int64
         var polls: [Poll] = []
@@ -36,10 +38,10 @@ final class ChangeWatcher: DataFollower {
     private let log: any DataLog
     private let groups = Mutex<[Position: Group]>([:])
 
-    /// The interval of the heartbeats of an idle stream.
+    /// The heartbeat interval of an idle stream.
     private static let pollMilliseconds: Int64 = 10_000
 
-    /// Eventually consistent maps have no followers, so they are checked at this interval.
+    /// The interval at which eventually consistent maps are checked, because they do not notify followers.
     private static let eventualMilliseconds: Int64 = 50
 
     init(_ log: any DataLog) {
@@ -59,7 +61,7 @@ final class ChangeWatcher: DataFollower {
         self.log.show(to: self)
     }
 
-    /// Returns the time of the next call.
+    /// Completes the polls that are due, and returns the time of the next tick.
     func tick(at now: Int64) -> Int64 {
         let (expired, hasCursors) = self.groups.withLock { groups in
             let due = groups.filter { $0.value.deadline <= now || $0.key.eventual.contains(where: \.isOutdated) }

@@ -9,10 +9,12 @@ internal import Synchronization
 /// Isolation: any thread.
 final class HealthMonitor: Sendable {
     private struct State {
-        /// Nil while the check runs.
+        /// The time of the next run, or nil while the check is running.
         var nextRun: Int64? = 0
 
-        /// Nil before the first result; `failure` is nil if the check passes.
+        /// The latest result, or nil before the first one.
+        ///
+        /// `failure` is nil if the check passes.
         var result: (failure: String?, since: Int64)?
         var waiters: [@Sendable (Bool) -> Void] = []
     }
@@ -22,7 +24,7 @@ final class HealthMonitor: Sendable {
     private let finished: @Sendable () -> Void
     private let state = Mutex(State())
 
-    /// `finished` is called after each run.
+    /// Creates a monitor that calls `finished` after each run.
     init(_ definition: HealthCheckDefinition, of program: HostedProgram, finished: @escaping @Sendable () -> Void) {
         (self.definition, self.program, self.finished) = (definition, program, finished)
     }
@@ -38,7 +40,7 @@ final class HealthMonitor: Sendable {
         if let known { body(known.failure == nil) }
     }
 
-    /// Starts the check if it is due, and returns the time of the next call.
+    /// Starts the check if it is due, and returns the time of the next tick.
     func tick(at now: Int64) -> Int64 {
         let due = self.state.withLock { state in
             defer { if state.nextRun.map({ $0 <= now }) == true { state.nextRun = nil } }

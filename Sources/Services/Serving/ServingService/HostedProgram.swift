@@ -5,7 +5,7 @@ internal import Platform
 internal import Synchronization
 internal import Telemetry
 
-/// What the services, health checks and consumers of one program need on this node.
+/// The resources that the services, health checks and consumers of one program share on this node.
 ///
 /// Isolation: any thread.
 final class HostedProgram: Sendable {
@@ -16,10 +16,10 @@ final class HostedProgram: Sendable {
     private let source: SourceFile
     private let output: @Sendable (ActorStep.Line) -> Void
 
-    /// The failures that were logged in the current second, and those that were not.
+    /// The number of failures logged in the current second, and the number omitted.
     private let failures = Mutex((second: Int64(0), logged: 0, omitted: 0))
 
-    /// A failing handler under load must not fill the log.
+    /// The maximum number of failures logged per second, so that a failing handler under load does not fill the log.
     private static let loggedPerSecond = 100
 
     init(_ deployment: Deployment, system: TransientSystem) {
@@ -51,13 +51,13 @@ final class HostedProgram: Sendable {
         return message
     }
 
-    /// ` at shop.fl:12:5`, or nothing.
+    /// Returns the source position of a failure, such as ` at shop.fl:12:5`, or an empty string.
     func position(of outcome: TaskResult.Outcome) -> String {
         guard case .failed(let error) = outcome, error.range.start >= 0 else { return "" }
         return " at \(self.source.position(of: error.range.start))"
     }
 
-    /// One line of bounded length, because the message may quote a client's text.
+    /// Returns the message of an outcome as one line of bounded length, because it may quote a client's input.
     static func message(of outcome: TaskResult.Outcome) -> String {
         let message =
             switch outcome {

@@ -55,7 +55,9 @@ struct PortBinder {
 
     var ports: [UInt16] { self.bindings.values.flatMap(\.listener.ports).map { UInt16($0) }.sorted() }
 
-    /// Makes sure that an instance has a listener; `peerPorts` are held by other nodes that share this one's ports.
+    /// Ensures that an instance has a listener.
+    ///
+    /// `peerPorts` are the ports held by other nodes that share ports with this one.
     mutating func attach(
         _ instance: ServiceInstance,
         to wanted: ServiceDefinition.Listener,
@@ -107,7 +109,9 @@ struct PortBinder {
         )
     }
 
-    /// Returns the running instance that has the port; an unused listener on another host gives the port up.
+    /// Returns the running instance that holds the port, if any.
+    ///
+    /// An unused listener on the same port of another host is closed.
     private mutating func makeRoom(for instance: ServiceInstance, at address: Address) -> ServiceInstance? {
         for (other, binding) in self.bindings where other.port == address.port && other.owner == address.owner {
             if let holder = binding.listener.instance, holder !== instance { return holder }
@@ -116,7 +120,9 @@ struct PortBinder {
         return nil
     }
 
-    /// Returns nil if the listener has a port.
+    /// Binds the port if necessary.
+    ///
+    /// Returns nil if the listener has a port, and otherwise its status.
     private func bind(_ binding: inout Binding, port: Int, peerPorts: Set<UInt16>, at now: Int64) -> Status? {
         let (listener, isHeldByPeer) = (binding.listener, peerPorts.contains(UInt16(port)))
         guard listener.ports.isEmpty else {

@@ -76,7 +76,9 @@ package final class ProgramServices: TaskHosting {
     /// Whether a service listens on a port, so that the program must run until it is stopped.
     package var isListening: Bool { self.running?.instances.contains { $0.definition.listener != nil } ?? false }
 
-    /// Whether no consumer has work now or later; it may block.
+    /// Whether no consumer has current or future work.
+    ///
+    /// Reading it may block.
     package var isIdle: Bool { self.running?.consumers.allSatisfy(\.isIdle) ?? true }
 
     /// Whether a request, a call or a consumer's task is in flight.
@@ -91,7 +93,7 @@ package final class ProgramServices: TaskHosting {
         for consumer in running.consumers { consumer.setPaused(isDraining) }
     }
 
-    /// Runs what is due, updates the health of the instances, and returns the time of the next call.
+    /// Runs the work that is due, updates the health of the instances, and returns the time of the next tick.
     func tick(at now: Int64) -> Int64 {
         guard let running = self.running else { return .max }
         let nextPoll = self.store.withLock { $0?.watcher }?.tick(at: now) ?? .max
@@ -196,7 +198,7 @@ package final class ProgramServices: TaskHosting {
         }
     }
 
-    /// Created on first use, because a follower is called for every commit.
+    /// The change watcher, which is created on first use because a follower is called for every commit.
     private var watcher: ChangeWatcher? {
         guard let log = self.log() else { return nil }
         return self.store.withLock { store in

@@ -16,20 +16,20 @@ final class QueueConsumer: DataFollower {
     private typealias Postponed = (item: QueueItem, until: Int64)
 
     private struct State {
-        /// The items whose tasks run, with their attempts.
+        /// The items whose tasks are running, with their attempt numbers.
         var held: [UInt64: UInt16] = [:]
 
         /// The held items that wait for an open circuit's next trial.
         var postponed: [Postponed] = []
 
-        /// Acknowledgements and releases that have not been committed.
+        /// The number of acknowledgements and releases that have not been committed.
         var settlingCount = 0
         var isLeasing = false
         var mayHaveItems = false
         var isPaused = false
         var nextRenewal: Int64 = 0
 
-        /// No lease is requested before this time, after one has failed.
+        /// The earliest time at which to request a lease after a failed request.
         var nextLease: Int64 = 0
     }
 
@@ -44,10 +44,10 @@ final class QueueConsumer: DataFollower {
     private static let leaseMilliseconds: Int64 = 6_000
     private static let renewalMilliseconds: Int64 = 1_000
 
-    /// The delay before an item is retried doubles from the first to the longest.
+    /// The delay before an item is retried, which doubles from `first` up to `longest`.
     private static let retryMilliseconds: (first: Int64, longest: Int64) = (250, 60_000)
 
-    /// One transaction leases at most this many items of up to 1 MiB.
+    /// The maximum number of items, of up to 1 MiB each, that one transaction leases.
     private static let leaseLimit = 32
 
     init(_ definition: ConsumerDefinition, of program: HostedProgram, log: any DataLog) {
@@ -66,7 +66,9 @@ final class QueueConsumer: DataFollower {
 
     var isBusy: Bool { self.state.withLock { !$0.held.isEmpty || $0.settlingCount > 0 || $0.isLeasing } }
 
-    /// Whether no item is being processed, is ready, or waits for a retry; it may block.
+    /// Whether no item is being processed, ready, or waiting for a retry.
+    ///
+    /// Reading it may block.
     var isIdle: Bool { self.log.look { [key = self.key] in !$0.hasAnyItems(in: key.space) } == true && !self.isBusy }
 
     func changed(_ store: DataStore, _ places: DataPlaces) {
@@ -94,7 +96,7 @@ final class QueueConsumer: DataFollower {
                 milliseconds: Self.leaseMilliseconds
             )
         }
-        // On the loop, so that a renewal cannot follow the release of the same item.
+        // Run on the loop, so that a renewal cannot follow the release of the same item.
         self.loop.execute {
             let held = self.state.withLock { $0.held }
             let current = zip(due, renewals).filter { held[$0.0.key] == $0.0.value }.map(\.1)

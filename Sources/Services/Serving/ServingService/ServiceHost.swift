@@ -8,9 +8,9 @@ internal import Platform
 package import ServingCore
 internal import Synchronization
 
-/// Hosts the services of all programs in one process, and tells the other nodes about them.
+/// Hosts the services of all programs in one process, and announces them to the other nodes.
 ///
-/// One thread compares the running programs with the listeners and announcements, after each change and on a timer.
+/// One thread reconciles the listeners and announcements with the running programs, after each change and on a timer.
 ///
 /// Isolation: any thread.
 package final class ServiceHost: TaskHosts {
@@ -33,10 +33,10 @@ package final class ServiceHost: TaskHosts {
         let instances: [AnnouncedInstance]
         var drained: [@Sendable () -> Void]
 
-        /// The version before the one that stops, if this node is late and still runs it.
+        /// The versions before the one that stops, if this node is lagging and still runs them.
         let earlier: [HostedProgram]
 
-        /// Whether a running version is one that must not take new requests.
+        /// Returns whether a running version must stop accepting new requests.
         func stops(_ program: HostedProgram, at now: Int64) -> Bool {
             program.job == self.job || (now < self.drainEnd && self.earlier.contains { $0 === program })
         }
@@ -58,7 +58,7 @@ package final class ServiceHost: TaskHosts {
     let builtins: Builtins
     let calls: CallDispatcher
 
-    /// Until this time, the announcements of other nodes may not have arrived.
+    /// The time until which the announcements of other nodes may still be missing.
     let settledAt: Int64
     var isClustered: Bool { self.transmit != nil }
 
@@ -72,11 +72,13 @@ package final class ServiceHost: TaskHosts {
     private static let tickMilliseconds: Int64 = 250
     private static let announcementMilliseconds: Int64 = 1_000
 
-    /// How long a replacement waits for the requests in flight, and how long new requests wait for the next version.
+    /// The time that a replacement waits for requests in flight.
+    ///
+    /// `replacementMilliseconds` is the time that new requests wait for the next version.
     package static let drainMilliseconds: Int64 = 5_000
     private static let replacementMilliseconds: Int64 = 20_000
 
-    /// A listener survives a restart of its program's actors, which takes less than this.
+    /// The time for which an unused listener stays open, so that it survives a restart of its program's actors.
     private static let lingerMilliseconds: Int64 = 500
 
     /// Creates the host of a process that has no cluster.
@@ -132,7 +134,8 @@ package final class ServiceHost: TaskHosts {
         self.reconcileSoon()
     }
 
-    /// Lets new requests to a program wait for its next version; `drained` is called when those in flight have ended.
+    /// Holds new requests to a program for its next version, and calls `drained` when the requests in flight have
+    /// ended.
     func drain(_ name: String, job: UInt64, drained: @escaping @Sendable () -> Void) {
         let now = self.clock.milliseconds
         let hosted = self.state.withLock { $0.programs }.compactMap(\.running?.program)
@@ -158,9 +161,9 @@ package final class ServiceHost: TaskHosts {
         drained.wait(milliseconds: Self.drainMilliseconds)
     }
 
-    /// Blocks until the services of a job run with all that it has defined, on every node that answers in time.
+    /// Blocks until the services of a job run with all of its definitions on every node that responds in time.
     ///
-    /// - Returns: Their instances; the caller must check whether one has failed.
+    /// - Returns: The instances of the services. The caller must check whether any has failed.
     package func waitUntilStarted(
         _ names: [String],
         job: UInt64,
@@ -177,7 +180,7 @@ package final class ServiceHost: TaskHosts {
             }
             let started = found.filter { $0.instance.state != .starting }
             let now = self.clock.milliseconds
-            // Some members run no actors, so the others get only a little longer than the first.
+            // Some members run no actors, so wait only a little longer once the first node has started.
             if started.count >= names.count, started.count == found.count {
                 end = min(end, now + Self.announcementMilliseconds)
             }
@@ -193,7 +196,7 @@ package final class ServiceHost: TaskHosts {
 
     // MARK: Other nodes
 
-    /// `peers` are the other members that are present.
+    /// Sets the other cluster members that are present.
     func setPeers(_ peers: [UInt32], advertisedHost: String?) {
         let before = self.state.withLock { state in
             (state.advertisedHost, state.nextAnnouncement) = (advertisedHost ?? state.advertisedHost, 0)
@@ -221,7 +224,9 @@ package final class ServiceHost: TaskHosts {
 
     // MARK: Reconciling
 
-    /// Starts the thread on first use, because most programs have no services.
+    /// Requests a reconciliation pass.
+    ///
+    /// The thread starts on first use, because most programs have no services.
     func reconcileSoon() {
         if self.state.withLock({ !$0.isClosed && !exchange(&$0.isStarted, with: true) }) {
             self.thread.withLock {
@@ -243,7 +248,9 @@ package final class ServiceHost: TaskHosts {
         }
     }
 
-    /// Returns the time of the next pass; `reported` has the last problem that was logged for each instance.
+    /// Runs one pass and returns the time of the next.
+    ///
+    /// `reported` holds the last problem that was logged for each instance.
     private func reconcile(at now: Int64, reported: inout [ObjectIdentifier: String]) -> Int64 {
         // If two programs define one service, the older job keeps it.
         let programs = self.state.withLock { $0.programs }.sorted { $0.job < $1.job }
@@ -345,7 +352,7 @@ package final class ServiceHost: TaskHosts {
         return status
     }
 
-    /// Returns whether the periodic announcement was due.
+    /// Announces this node's instances if necessary, and returns whether the periodic announcement was due.
     private func announce(_ instances: [AnnouncedInstance], ports: [UInt16], at now: Int64) -> Bool {
         let (announcement, peers, isDue) = self.state.withLock { state in
             let before = state.announcement

@@ -13,11 +13,13 @@ internal import Telemetry
 struct ServiceSpan: Sendable {
     let context: TraceContext
 
-    /// 0 if the request has started the trace.
+    /// The parent span, or 0 if the request started the trace.
     let parent: UInt64
 }
 
-/// One service on one node: it admits requests and calls, and keeps their metrics.
+/// One service on one node.
+///
+/// It admits requests and calls, and keeps their metrics.
 ///
 /// Isolation: any thread.
 final class ServiceInstance: Sendable {
@@ -30,13 +32,13 @@ final class ServiceInstance: Sendable {
     }
 
     private struct State {
-        /// The routes, then the operations, and last the requests that have no route.
+        /// The metrics of the routes, then of the operations, and finally of the requests that have no route.
         var endpoints: [Endpoint]
         var inFlight = 0
         var isDraining = false
         var isHealthy: Bool?
 
-        /// The total number of requests at each of the last seconds.
+        /// The cumulative number of requests, sampled in each of the last few seconds.
         var samples: [(milliseconds: Int64, total: Int)] = []
     }
 
@@ -63,7 +65,9 @@ final class ServiceInstance: Sendable {
 
     // MARK: Admission
 
-    /// A draining instance still admits the calls of its own job, because requests in flight may depend on them.
+    /// Decides whether to admit a request.
+    ///
+    /// A draining instance still admits calls from its own job, because requests in flight may depend on them.
     func admit(fromJob job: UInt64?) -> Admission {
         self.state.withLock { state in
             guard !state.isDraining || job == self.program.job else { return .draining }
@@ -94,13 +98,15 @@ final class ServiceInstance: Sendable {
         set { self.state.withLock { $0.isDraining = newValue } }
     }
 
-    /// Nil until all its health checks have a result.
+    /// Whether all health checks of the instance pass, or nil until they all have a result.
     var isHealthy: Bool? {
         get { self.state.withLock { $0.isHealthy } }
         set { self.state.withLock { $0.isHealthy = newValue } }
     }
 
-    /// The response to `/readyz` or `/openapi.json`, which bypass the middleware, unless the service has that very route.
+    /// Returns the response to `/readyz` or `/openapi.json`, unless the service defines that exact route.
+    ///
+    /// These responses bypass the middleware.
     func probeResponse(to request: IncomingRequest, _ match: RouteTable.Match) -> OutgoingResponse? {
         if case .route(_, let parameters) = match, parameters.isEmpty { return nil }
         let isReadiness = request.path.utf8.elementsEqual("/readyz".utf8)
@@ -170,7 +176,7 @@ final class ServiceInstance: Sendable {
         self.program.logFailure(of: "\(self.definition.name): \(subject)", outcome)
     }
 
-    /// Nil if the request is not traced.
+    /// Returns the span of a request, or nil if the request is not traced.
     func makeSpan(traceparent: String?) -> ServiceSpan? {
         let parent = traceparent.flatMap(TraceContext.init)
         guard parent != nil || self.definition.startsTraces else { return nil }
@@ -189,7 +195,9 @@ final class ServiceInstance: Sendable {
 
     // MARK: Metrics
 
-    /// Notes the number of requests so far; called about once a second.
+    /// Records the number of requests so far.
+    ///
+    /// It is called about once a second.
     func sample(at now: Int64) {
         self.state.withLock { state in
             state.samples =
@@ -271,7 +279,7 @@ final class ServiceInstance: Sendable {
     }
 }
 
-/// A task's origin that is only a function.
+/// A task origin that passes the result to a closure.
 final class TaskCompletion: TaskOrigin {
     private let body: @Sendable (TaskResult) -> Void
 

@@ -8,7 +8,9 @@ internal import Synchronization
 internal import WireFormat
 
 extension ServiceKind {
-    /// The services of programs; the kind has no Raft group and only names their messages.
+    /// The kind for the services of programs.
+    ///
+    /// It has no Raft group and only identifies their messages.
     package static let serving = ServiceKind(name: "serving", machine: NoGroup.self)
 }
 
@@ -18,7 +20,7 @@ extension ServiceKind {
 package final class ServingNodeService: NodeService {
     private enum Request: UInt8 {
         case document
-        /// The job that is being replaced and the name of the program follow.
+        /// A drain request, followed by the job that is being replaced and the name of the program.
         case drain
     }
 
@@ -64,7 +66,7 @@ package final class ServingNodeService: NodeService {
         if let message = ServiceMessage(message) { self.host.receive(message, from: node.node) }
     }
 
-    /// With several calls in flight, the event loop has better things to do than to poll.
+    /// Whether the event loop should poll for the next message, which is wasteful if several calls are in flight.
     package var expectsNextMessage: Bool { self.host.calls.pendingCount <= 1 }
 
     package func asked(_ question: [UInt8], by node: ReplicaID, answer: @escaping @Sendable ([UInt8]) -> Void) {
@@ -82,7 +84,7 @@ package final class ServingNodeService: NodeService {
 
     package func count(into metrics: inout NodeMetrics) { self.host.count(into: &metrics) }
 
-    /// Describes the services of all nodes that answer in time.
+    /// Describes the services of all nodes that respond in time.
     package static func document(askedThrough node: ClusterNode) async -> ServicesDocument {
         let present = await node.members.filter(\.isPresent).map(\.id)
         let answers = await node.ask(

@@ -23,7 +23,7 @@ final class StoreReader: Sendable {
     }
 
     private struct State {
-        /// One for each waiting task at most.
+        /// The queued reads, at most one for each waiting task.
         var waiting = Deque<Read>()
         var queryCount = 0
     }
@@ -31,14 +31,14 @@ final class StoreReader: Sendable {
     private let log: any DataLog
     private let state = Mutex(State())
 
-    /// Reads that arrive while this many queries are in flight share the next query.
+    /// The number of queries in flight at which further reads are batched into the next query.
     private static let queryLimit = 2
 
-    /// The rows of one query, of up to 1 MiB each, must fit in one message.
+    /// The maximum number of rows per query, chosen so that rows of up to 1 MiB each fit in one message.
     private static let batchLimit = 48
     private static let retryDelay = TimeAmount.milliseconds(50)
 
-    /// The bytes that `keys` and `scan-map` may collect for one task.
+    /// The maximum number of bytes that `keys` and `scan-map` may collect for one task.
     private static let scanBytesLimit = 64 << 20
 
     init(_ log: any DataLog) { self.log = log }
@@ -92,7 +92,7 @@ final class StoreReader: Sendable {
             guard !page.isLast, !page.elements.isEmpty else {
                 return completion(Self.outcome(of: found, hasValues: hasValues))
             }
-            // A local log answers at once, and the pages must not nest on the stack.
+            // A local log responds synchronously, so continue on an event loop to avoid recursing once per page.
             MultiThreadedEventLoopGroup.singleton.next().execute {
                 self.rows(of: map, prefix: prefix, hasValues: hasValues, deadline: deadline, after: found, completion)
             }
@@ -110,7 +110,7 @@ final class StoreReader: Sendable {
         }
     }
 
-    /// Answers with the version after which a watch starts.
+    /// Passes the version after which a watch starts to `completion`.
     func currentVersion(deadline: Int64, _ completion: @escaping Completion) {
         self.ask(.changes(space: "", after: .max), deadline: deadline, MapChanges.init) { result in
             switch result {

@@ -1,9 +1,11 @@
 /// The hash of a range of a file's content, after decompression and conversion to UTF-8.
 struct ByteDigest: Hashable, Sendable {
-    /// The most bytes that the digest of a file's head covers.
+    /// The maximum number of bytes that the digest of a file's head covers.
     static let headLimit = 4_096
 
-    /// The most bytes that an anchor covers, which is the digest of the bytes before a position.
+    /// The maximum number of bytes that an anchor covers.
+    ///
+    /// An anchor is the digest of the bytes before a position.
     static let anchorLimit = 256
 
     let offset: Int64
@@ -30,9 +32,11 @@ struct RunningHash {
     mutating func add(_ byte: UInt8) { self.value = (self.value ^ UInt64(byte)) &* 0x100_0000_01B3 }
 }
 
-/// Finds the files whose head is a prefix of some bytes.
+/// An index that finds the files whose head is a prefix of given bytes.
 struct HeadIndex: Sendable {
-    /// The most files that are kept for one head; the oldest entry is dropped for a new one.
+    /// The maximum number of files kept for one head.
+    ///
+    /// At the limit, the oldest entry is dropped.
     static let collisionLimit = 64
 
     private var files: [ByteDigest: [Int]] = [:]

@@ -9,7 +9,7 @@ private import Glibc
 final class SharedFile: Sendable {
     let file: OpenFile
 
-    /// Opens a file, or returns nil if its path leads to another file by now.
+    /// Opens a file, or returns nil if its path now refers to another file.
     init?(_ expected: DiskFile) throws(SystemFailure) {
         do throws(SystemFailure) {
             let file = try OpenFile(reading: expected.path)
@@ -21,7 +21,7 @@ final class SharedFile: Sendable {
         }
     }
 
-    /// Fills a buffer from an offset, as far as the file reaches.
+    /// Fills a buffer from an offset, stopping at the end of the file.
     func fill(_ buffer: UnsafeMutableRawBufferPointer, at offset: Int64) throws(SystemFailure) -> Int {
         var filled = 0
         while filled < buffer.count {
@@ -64,14 +64,15 @@ final class ContentReader {
     private let path: String
     private(set) var position: Int64 = 0
 
-    /// Decodes a file that is not plain.
+    /// The decoder of a file that is not plain.
     private var decoded: (reader: any SourceReader, block: SourceBlock)?
     private var blockOffset = 0
 
-    /// The error that reading the file as lines would have to report.
+    /// The error to report if the file is read as lines.
     let formatError: ConnectorError?
 
-    /// Small enough that the head of a compressed file can be read while the rest is still being written.
+    /// The block size for reading a head, small enough that the head of a compressed file can be read while the rest is
+    /// still being written.
     static let headBlockBytes = ByteDigest.headLimit
     static let blockBytes = 64 << 10
 
@@ -116,9 +117,9 @@ final class ContentReader {
         return unsafe count == buffer.count && buffer.allSatisfy { $0 == 0 }
     }
 
-    /// Moves to an offset, which must not be before the position unless the file is plain.
+    /// Moves to an offset, which must not be before the current position unless the file is plain.
     ///
-    /// A file that is not plain stops at the end of its content.
+    /// For a file that is not plain, seeking stops at the end of the content.
     func seek(to offset: Int64) throws(ConnectorError) {
         if self.kind == .plain { self.position = offset }
         while self.position < offset {
@@ -201,6 +202,6 @@ final class ContentReader {
 }
 
 extension ConnectorError {
-    /// Whether a compressed file ends too early, which it does while it is being written.
+    /// Whether the error is a truncated compressed file, which is expected while the file is being written.
     var isTruncation: Bool { if case .truncated? = self.cause as? CompressionError { true } else { false } }
 }

@@ -7,7 +7,7 @@ final class DiskInspector: FileInspector {
     private let encoding: TextEncoding?
     private var listings: [String: [String]] = [:]
 
-    /// A plain file is usually read several times in a row.
+    /// The most recent reader of a plain file, cached because such a file is usually read several times in a row.
     private var lastPlain: (id: FileID, reader: ContentReader)?
 
     init(held: [FileID: SharedFile], encoding: TextEncoding?) {
@@ -16,12 +16,12 @@ final class DiskInspector: FileInspector {
     }
 
     func file(at path: String) -> DiskFile? {
-        // A path that can't be examined is no candidate. If a pattern matches it, the listing reports the error.
+        // A path that cannot be examined is not a candidate. If a pattern matches it, the listing reports the error.
         (try? FileStatus(of: path)).flatMap { DiskFile(path: path, status: $0) }
     }
 
     func heldFile(_ id: FileID) -> (file: DiskFile, isUnlinked: Bool)? {
-        // NFS answers ESTALE for a file that another machine has removed, which then can't be read either.
+        // NFS returns ESTALE for a file that another machine has removed, and such a file cannot be read either.
         guard let shared = self.held[id], let status = try? shared.file.status(),
             let hasName = try? shared.file.hasName()
         else { return nil }
@@ -118,7 +118,7 @@ final class DiskInspector: FileInspector {
     }
 
     func bytes(of file: DiskFile, at offset: Int64, count: Int) -> [UInt8]? {
-        // The tracker repeats the question in the next scan, and `inspect` reports an error that persists.
+        // The tracker retries in the next scan, and `inspect` reports an error that persists.
         try? self.reader(of: file, at: offset)?.read(count: count)
     }
 

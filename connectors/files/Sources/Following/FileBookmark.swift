@@ -1,13 +1,13 @@
 internal import ConnectorKit
 
-/// What identifies a followed file across runs.
+/// The identity of a followed file across runs.
 ///
 /// It has no device number, because that can change at a reboot.
 struct FileRecord: Hashable, Sendable {
     /// The path that the patterns matched, which is the one that users see.
     let path: String
 
-    /// Distinguishes files that agree in everything else.
+    /// A number that distinguishes files that are otherwise identical.
     var serial: UInt32 = 0
 
     /// The path of the log with a symbolic link resolved.
@@ -21,12 +21,12 @@ struct FileRecord: Hashable, Sendable {
     var stamp = FileStamp(size: 0, modified: 0)
     var kind = ContentKind.plain
 
-    /// The first bytes after any leading hole.
+    /// The digest of the first bytes after any leading hole.
     ///
-    /// The digest grows with the file, up to its limit.
+    /// It grows with the file, up to its limit.
     var head: ByteDigest
 
-    /// A later range that the content must also have.
+    /// The digest of a later range that the content must also match.
     ///
     /// A digest of length 0 only requires the content to reach its offset.
     var anchor: ByteDigest?
@@ -37,7 +37,7 @@ struct FileRecord: Hashable, Sendable {
     /// Whether a program may still append to the file, so that its disappearance can hide a loss.
     var isActive = false
 
-    /// Whether the content is in a copy that a rotation made, which does not grow.
+    /// Whether the content is in a copy created by rotation, which does not grow.
     var isCopy = false
 
     /// Whether the file is tracked but never read, which applies to old compressed files under `:from 'latest`.
@@ -49,13 +49,15 @@ struct FileRecord: Hashable, Sendable {
 
 /// Describes the rotated files that existed before the stream first started, and that no pattern matched.
 struct RotationBaseline: Hashable, Sendable {
-    /// The most heads that are kept, which are those of the newest files.
+    /// The maximum number of heads to keep.
+    ///
+    /// The heads of the newest files are kept.
     static let headLimit = 128
 
-    /// Nanoseconds since 1970.
+    /// The start time of the stream, in nanoseconds since 1970.
     var startTime: Int64
 
-    /// The heads still identify an old file after a compression has given it a new modification time.
+    /// The heads of the files, which still identify an old file after compression has changed its modification time.
     var heads: [ByteDigest] = []
 }
 
@@ -104,10 +106,10 @@ struct FileBookmark: Hashable, Sendable {
     private static let numberCount = 17
     private static let fieldCount = 20
 
-    /// Offsets beyond this are rejected, so that adding a length cannot overflow.
+    /// The limit above which offsets are rejected, so that adding a length cannot overflow.
     private static let offsetLimit: UInt64 = 1 << 62
 
-    /// The most bytes of a name that are parsed.
+    /// The maximum length in bytes of a name that is parsed.
     private static let nameLimit = 64 << 10
 
     var name: String {

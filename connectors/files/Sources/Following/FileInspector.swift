@@ -31,11 +31,11 @@ struct FileID: Hashable, Sendable {
     let inode: UInt64
 }
 
-/// Changes whenever a file is written.
+/// The size and modification time of a file, which change whenever it is written.
 struct FileStamp: Hashable, Sendable {
     let size: Int64
 
-    /// Nanoseconds since 1970.
+    /// The modification time in nanoseconds since 1970.
     let modified: Int64
 }
 
@@ -63,9 +63,9 @@ struct ContentSample {
     let start: Int64
     let head: [UInt8]
 
-    /// The last bytes before any trailing zeros.
+    /// The digest of the last bytes before any trailing zeros.
     ///
-    /// It is nil unless the file is plain, because it would take a full read.
+    /// It is nil unless the file is plain, because computing it would require a full read.
     let tail: ByteDigest?
 
     var headDigest: ByteDigest { ByteDigest(of: self.head, at: self.start) }

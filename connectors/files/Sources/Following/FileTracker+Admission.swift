@@ -1,14 +1,16 @@
 internal import ConnectorKit
 
-/// The decision which unknown files become splits.
+/// The rules that decide which unknown files become splits.
 extension FileTracker {
-    /// How many bytes of a file are compared with its possible original.
+    /// The number of bytes of a file that are compared with its possible original.
     private static let comparedBytes = 256 << 10
 
-    /// The most generations of a log that are examined, the newest first.
+    /// The maximum number of generations of a log to examine, newest first.
     private static let generationLimit = 16
 
-    /// How the usual names for logrotate's `olddir` begin, and how many names are examined for each prefix.
+    /// The prefixes of the usual names for logrotate's `olddir`.
+    ///
+    /// At most `archiveLimit` names are examined for each prefix.
     private static let archivePrefixes = ["archiv", "old", "rotated"]
     private static let archiveLimit = 2
 
@@ -26,7 +28,7 @@ extension FileTracker {
         }
     }
 
-    /// Orders files so that one is tracked before its copies are considered, whose names are longer.
+    /// Sorts files so that an original is tracked before its copies, whose names are longer.
     private static func originalsFirst(_ files: [DiskFile]) -> [DiskFile] {
         files.sorted { ($0.path.utf8.count, $0.path) < ($1.path.utf8.count, $1.path) }
     }
@@ -69,7 +71,7 @@ extension FileTracker {
         guard scan.createsSplits || self.files.contains(where: \.isLegacy) else { return }
         self.baseline = baseline
         guard let first = self.files.first else {
-            // A placeholder split lets the next run tell that it is not the first.
+            // A placeholder split lets the next run detect that it is not the first.
             let path = self.configuration.summary
             var record = FileRecord(path: path, home: path, location: path, inode: 0, head: ByteDigest(of: [], at: 0))
             record.baseline = baseline
@@ -97,9 +99,10 @@ extension FileTracker {
 
     // MARK: One file
 
-    /// Decides about one unknown file.
+    /// Decides whether to admit one unknown file.
     ///
-    /// `log` is the log of which an unmatched file is a rotated file, and whether it predates the stream.
+    /// For a rotated file that no pattern matches, `log` identifies its log and indicates whether the file predates the
+    /// stream.
     private mutating func consider(
         _ candidate: Candidate,
         log: (home: String, path: String, isOld: Bool)?,
@@ -145,9 +148,9 @@ extension FileTracker {
         }
     }
 
-    /// Whether a file has been unchanged for a while.
+    /// Returns whether a file has been unchanged for the given time.
     ///
-    /// The first scan has only the modification time to go by.
+    /// The first scan can rely only on the modification time.
     private func isStale(_ entry: UntrackedFile, _ scan: Scan, after milliseconds: Int64) -> Bool {
         scan.now - entry.since >= milliseconds
             || self.scanCount == 1 && entry.file.stamp.modified < scan.wallTime - milliseconds * 1_000_000
@@ -169,7 +172,8 @@ extension FileTracker {
         return false
     }
 
-    /// Whether a file is to be left unread, for now or for good, because its content is a prefix of a tracked file.
+    /// Returns whether a file must be left unread, temporarily or permanently, because its content is a prefix of a
+    /// tracked file.
     private mutating func isCopy(
         _ candidate: Candidate,
         _ sample: ContentSample,
@@ -188,7 +192,8 @@ extension FileTracker {
         for index in indices where self.files[index].isReadable {
             let original = self.files[index]
             let isRotation = original.record.isOrigin(of: name) && (log != nil || name.isCompressed || name.isCertain)
-            // A new log begins like its predecessor, and files that arrive together are separate files.
+            // A new log may start with the same bytes as its predecessor, and files that arrive together are separate
+            // files.
             let isSeparate = original.firstScan == self.scanCount || original.record.path == file.path
             guard isRotation || !isSeparate, let source = original.file else { continue }
             guard let isPrefix = Self.isPrefix(file, at: sample.start, of: source, original.record, disk) else {
@@ -208,7 +213,7 @@ extension FileTracker {
         return false
     }
 
-    /// Compares the beginnings of two files, or returns nil if that is not possible at the moment.
+    /// Compares the leading bytes of two files, or returns nil if that is not currently possible.
     private static func isPrefix(
         _ file: DiskFile,
         at start: Int64,

@@ -1,10 +1,10 @@
-/// The search for content that has left its file through a rename, a copy or a compression.
+/// The search for content that has moved to another file through a rename, a copy or compression.
 extension FileTracker {
     /// A file that no tracked file has claimed.
     struct Candidate {
         let file: DiskFile
 
-        /// Whether a pattern matches it.
+        /// Whether a pattern matches the file.
         let isMatched: Bool
     }
 
@@ -13,25 +13,27 @@ extension FileTracker {
         let index: Int
         let candidate: Candidate
 
-        /// Compared lexicographically; the smallest is tried first.
+        /// The sort key, which is compared lexicographically.
+        ///
+        /// The smallest is tried first.
         let order: [Int64]
     }
 
-    /// The most entries of one directory that are examined.
+    /// The maximum number of entries to examine in one directory.
     ///
     /// Rotated files with the usual names are found regardless.
     private static let entryLimit = 10_000
 
-    /// The most subdirectories of a log's directory that are searched, for logrotate's `olddir`.
+    /// The maximum number of subdirectories of a log's directory to search for logrotate's `olddir`.
     private static let subdirectoryLimit = 64
 
-    /// The most unmatched files whose heads are read in one scan, the newest first.
+    /// The maximum number of unmatched files whose heads are read in one scan, newest first.
     private static let nearbyLimit = 1_024
 
-    /// Allows for file systems and compressors that round modification times.
+    /// The tolerance for file systems and compressors that round modification times.
     private static let timeToleranceNanoseconds: Int64 = 2_000_000_000
 
-    /// A head of this length identifies content without other evidence.
+    /// The length at which a head identifies content without other evidence.
     static let distinctiveLength = 1_024
 
     mutating func findSuccessors(_ scan: Scan, _ disk: some FileInspector) {
@@ -61,7 +63,7 @@ extension FileTracker {
         }
     }
 
-    /// Puts the most specific fingerprint first, and then the most plausible file for it.
+    /// Returns a sort key that puts the most specific fingerprint first, and then the most plausible file for it.
     private func order(_ index: Int, _ candidate: Candidate, _ sample: ContentSample) -> [Int64] {
         let (record, file) = (self.files[index].record, candidate.file)
         let (name, isAtHome) = (PathParts(file.path).name, record.location == record.home)
@@ -80,7 +82,7 @@ extension FileTracker {
         ]
     }
 
-    /// Whether a file is too old to have been made from a tracked file.
+    /// Returns whether a file is too old to be derived from a tracked file.
     private func predates(_ file: DiskFile, _ sample: ContentSample, _ index: Int) -> Bool {
         guard file.id.inode != self.files[index].record.inode else { return false }
         return file.stamp.modified < self.earliestCopyTime(of: index)
@@ -94,9 +96,9 @@ extension FileTracker {
 
     func isInBaseline(_ sample: ContentSample) -> Bool { self.baseline?.heads.contains(sample.headDigest) == true }
 
-    /// Continues a tracked file in a candidate if that has its content.
+    /// Continues a tracked file in a candidate if the candidate has its content.
     ///
-    /// `acceptsShorter` allows that the copy may have been made before the last writes, as with `copytruncate`.
+    /// `acceptsShorter` accepts a copy that was taken before the last writes, as with `copytruncate`.
     mutating func adopt(
         _ candidate: Candidate,
         for index: Int,
@@ -136,7 +138,7 @@ extension FileTracker {
         return true
     }
 
-    /// Asks for more evidence if the fingerprint comes from an older release, which may have stored only a few bytes.
+    /// Requires more evidence if the fingerprint comes from an older release, which may have stored only a few bytes.
     private func isConvincing(
         _ record: FileRecord,
         in file: DiskFile,

@@ -2,18 +2,22 @@ internal import ConnectorKit
 
 /// Decides which files are new, and where the content of each known file is now.
 ///
-/// It is a pure core: it sees the file system only through a ``FileInspector``, and time only through its inputs. A scan has
-/// three phases.
+/// The tracker is a pure core: it sees the file system only through a ``FileInspector``, and time only through its
+/// inputs. A
+/// scan has three phases.
 ///
 /// 1. Each known file is looked up by device and inode, and its fingerprint is verified if it has changed.
-/// 2. Content that is no longer in its file is searched for in all unknown files nearby, whatever their names are.
+/// 2. Content that is no longer in its file is searched for in all unknown files nearby, regardless of their names.
 /// 3. The remaining unknown files become splits, unless they are copies of known ones.
 ///
-/// The fingerprint covers the end of the file at the last scan, so the decisions do not depend on how far a reader has come,
+/// The fingerprint covers the end of the file at the last scan, so the decisions do not depend on the progress of a
+/// reader,
 /// which may be in another process.
 struct FileTracker: Sendable {
     enum Input {
-        /// Splits from a checkpoint or another process. `isRead` says that a reader in this process has them.
+        /// Splits from a checkpoint or another process.
+        ///
+        /// `isRead` is true if a reader in this process has them.
         case recall([StreamSplit], isRead: Bool)
         /// A reader has reached the end of a version of a file.
         case drained(name: String, TrackedFile.Version, anchor: ByteDigest?)
@@ -24,7 +28,9 @@ struct FileTracker: Sendable {
         /// The files that the patterns match.
         let matched: [DiskFile]
 
-        /// Milliseconds of a monotonic clock, and nanoseconds since 1970.
+        /// The time of a monotonic clock in milliseconds.
+        ///
+        /// `wallTime` is in nanoseconds since 1970.
         let now: Int64
         let wallTime: Int64
 
@@ -35,20 +41,20 @@ struct FileTracker: Sendable {
     }
 
     enum Effect {
-        /// These files are to be held open, and all others closed.
+        /// Holds these files open and closes all others.
         case hold([DiskFile])
         case warn(String)
         case fail(ConnectorError)
     }
 
     struct Configuration {
-        /// What users call the source.
+        /// The description of the source that users see.
         var summary: String
         var startsAtEnd = false
 
-        /// The most files that are held open.
+        /// The maximum number of files to hold open.
         ///
-        /// The most recently written ones have priority.
+        /// The most recently written files have priority.
         var heldLimit = FileTracker.heldLimit
     }
 
@@ -56,10 +62,10 @@ struct FileTracker: Sendable {
     struct UntrackedFile {
         var file: DiskFile
 
-        /// When the file was first seen with this stamp.
+        /// The time at which the file was first seen with this stamp.
         var since: Int64
 
-        /// The tracked file of which a rotation has made this copy.
+        /// The tracked file of which this file is a rotated copy.
         var original: Int?
 
         /// Whether the file needs no further inspection until it changes.
@@ -67,7 +73,7 @@ struct FileTracker: Sendable {
         var lastScan = 0
     }
 
-    /// A log whose rotated files are examined until a time.
+    /// A log whose rotated files are examined until a deadline.
     struct Watch {
         let path: String
         var until: Int64
@@ -75,10 +81,11 @@ struct FileTracker: Sendable {
 
     static let heldLimit = 256
 
-    /// How long missing content is searched for, and how long a file must be unchanged to count as completely written.
+    /// The time for which missing content is searched for, and for which a file must be unchanged to be considered
+    /// complete.
     static let settleMilliseconds: Int64 = 2_000
 
-    /// How long a removed file stays open after its last write.
+    /// The time for which a removed file stays open after its last write.
     static let unlinkedMilliseconds: Int64 = 5_000
 
     /// The longest time that a rotation is assumed to take.
@@ -114,7 +121,7 @@ struct FileTracker: Sendable {
         case .drained(let name, let version, let anchor):
             guard let index = self.indexByName[name] else { break }
             self.files[index].drainedVersion = version
-            // Only a reader gets to the end of a compressed or converted file.
+            // Only a reader reaches the end of a compressed or converted file.
             guard self.files[index].record.kind != .plain, let anchor else { break }
             self.files[index].record.anchor = anchor
         case .scan(let scan):
@@ -174,7 +181,7 @@ struct FileTracker: Sendable {
             }
         }
         guard !recalled.isEmpty else { return }
-        // A file that has kept its path goes first, because another device may have the same inode number.
+        // Try a file that has kept its path first, because another device may have the same inode number.
         for index in recalled {
             let record = self.files[index].record
             guard let file = disk.file(at: record.location),
@@ -190,7 +197,7 @@ struct FileTracker: Sendable {
         }
     }
 
-    /// Continues a file from a checkpoint in the file that probably has its content.
+    /// Resumes a file from a checkpoint in the file that probably has its content.
     private mutating func resume(
         _ index: Int,
         in file: DiskFile,

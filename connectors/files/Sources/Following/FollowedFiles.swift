@@ -2,7 +2,7 @@ internal import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// The shell of a ``FileTracker``, which all threads of a process share.
+/// The I/O shell around a ``FileTracker``, which all threads of a process share.
 ///
 /// One thread at a time scans the disk. The others continue with the result of the last scan.
 final class FollowedFiles: Sendable {
@@ -12,15 +12,15 @@ final class FollowedFiles: Sendable {
         var indexByName: [String: Int] = [:]
         var held: [FileID: SharedFile] = [:]
 
-        /// Increases with every scan.
+        /// A number that increases with every scan.
         var number = 0
     }
 
     struct Clock: Sendable {
-        /// Milliseconds of a monotonic clock.
+        /// Returns the time of a monotonic clock in milliseconds.
         var now: @Sendable () -> Int64 = { Self.nanoseconds(of: CLOCK_MONOTONIC) / 1_000_000 }
 
-        /// Nanoseconds since 1970, from the coarse clock that file systems use for modification times.
+        /// Returns nanoseconds since 1970, from the coarse clock that file systems use for modification times.
         var wallTime: @Sendable () -> Int64 = { Self.nanoseconds(of: CLOCK_REALTIME_COARSE) }
 
         private static func nanoseconds(of clock: clockid_t) -> Int64 {
@@ -34,12 +34,12 @@ final class FollowedFiles: Sendable {
         var snapshot = Snapshot()
         var failure: ConnectorError?
 
-        /// Inputs that wait for the next thread that gets the tracker.
+        /// The inputs that are waiting for the next thread to acquire the tracker.
         var inputs: [FileTracker.Input] = []
         var isScanRequested = false
         var createsSplits = false
 
-        /// How many files were already returned as new splits.
+        /// The number of files that were already returned as new splits.
         var announcedCount = 0
         var log: (@Sendable (String) -> Void)?
         var unloggedWarning: String?
@@ -57,16 +57,16 @@ final class FollowedFiles: Sendable {
     private let scanner: Mutex<Scanner>
     private let shared = Mutex(Shared())
 
-    /// The least time between two scans.
+    /// The minimum time between two scans.
     private static let scanMilliseconds: Int64 = 500
 
-    /// Scans of many files are at least this many times as far apart as one takes.
+    /// The minimum ratio of the interval between scans to the duration of a scan, which matters with many files.
     private static let scanSpacing: Int64 = 20
 
-    /// One source holds at most this fraction of the file descriptors that the process may have.
+    /// The divisor of the process's file descriptor limit that gives the maximum for one source.
     private static let descriptorDivisor: rlim_t = 8
 
-    /// The most warnings that are logged one by one at a time.
+    /// The maximum number of warnings in a batch that are logged individually.
     private static let warningLimit = 8
 
     init(
@@ -91,12 +91,12 @@ final class FollowedFiles: Sendable {
         self.scanner = Mutex(Scanner(tracker: FileTracker(configuration)))
     }
 
-    /// Returns the last snapshot if it is not the one with this number.
+    /// Returns the latest snapshot, or nil if it still has the given number.
     func snapshot(after number: Int) -> Snapshot? {
         self.shared.withLock { $0.snapshot.number == number ? nil : $0.snapshot }
     }
 
-    /// Scans if that is due, and returns all splits or those that were not returned before.
+    /// Scans if a scan is due, and returns either all splits or only those not returned before.
     func discover(all: Bool) throws(ConnectorError) -> [StreamSplit] {
         self.shared.withLock { $0.createsSplits = true }
         try self.refresh()
@@ -143,7 +143,7 @@ final class FollowedFiles: Sendable {
 
     /// Scans the disk, unless the last scan is recent or another thread is scanning.
     ///
-    /// - Throws: A directory or a matched file can't be read.
+    /// Throws if a directory or a matched file cannot be read.
     func refresh() throws(ConnectorError) {
         _ = try self.scanner.withLockIfAvailable { scanner throws(ConnectorError) in
             let now = self.clock.now()
@@ -178,7 +178,7 @@ final class FollowedFiles: Sendable {
             }
         }
         self.warn(warnings)
-        // New files are fingerprinted only once, so that time says nothing about the next scan.
+        // New files are fingerprinted only once, so that time does not predict the duration of the next scan.
         let end = scanner.tracker.files.count > knownCount ? listedAt : self.clock.now()
         scanner.dueAt = now + max(Self.scanMilliseconds, Self.scanSpacing * (end - now))
         let (files, indexByName) = (scanner.tracker.files, scanner.tracker.indexByName)

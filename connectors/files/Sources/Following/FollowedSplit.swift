@@ -1,6 +1,6 @@
 internal import ConnectorKit
 
-/// How far one followed file was read, and what that means for checkpoints and warnings.
+/// The read progress of one followed file, from which its checkpoint state and warnings are derived.
 struct FollowedSplit {
     /// The state after a record, from which another run can continue.
     struct Progress {
@@ -8,7 +8,7 @@ struct FollowedSplit {
         var position: Int64
         var cursor: ReadCursor
 
-        /// The bytes before the cursor.
+        /// The digest of the bytes before the cursor.
         var anchor: ByteDigest?
     }
 
@@ -28,9 +28,9 @@ struct FollowedSplit {
     /// Whether the file is gone and any loss was reported.
     private(set) var isRetired: Bool
 
-    /// The name for the current progress.
+    /// The cached name for the current progress.
     ///
-    /// Most files don't change between two checkpoints.
+    /// Most files do not change between two checkpoints.
     private var checkpointName: String?
 
     init(_ split: StreamSplit) {
@@ -61,14 +61,14 @@ struct FollowedSplit {
 
     var isCaughtUp: Bool { self.isRetired || self.file?.isReadable == true && !self.hasMoreToRead }
 
-    /// Takes the result of a scan.
+    /// Applies the result of a scan.
     mutating func update(_ file: TrackedFile) {
         if file.record != self.file?.record || file.state != self.file?.state { self.checkpointName = nil }
         if file.isReadable { self.isRetired = false }
         self.file = file
     }
 
-    /// Notes that a version was read to its end, and returns a warning if it lacks bytes that the file once had.
+    /// Records that a version was read to its end, and returns a warning if it lacks bytes that the file once had.
     mutating func drain(_ file: TrackedFile, hasRest: Bool) -> String? {
         self.drainedVersion = file.version
         self.completeStamp = hasRest ? nil : file.record.stamp

@@ -32,19 +32,19 @@ final class FollowingReader: FileStreamReader {
     private var queue: [Int] = []
     private var needsUpdate = false
 
-    /// Why a file can't be read at the moment.
+    /// The reason why a file cannot currently be read.
     private var obstacle: (index: Int, message: String)?
 
-    /// The files whose last line has no newline, and since when.
+    /// The files whose last line has no newline, with the time at which that was first seen.
     private var unterminated: [Int: (path: String, since: Int64)] = [:]
 
     /// Warnings that are logged together at the end of the poll.
     private var warnings: [String] = []
 
-    /// The most files that one poll opens.
+    /// The maximum number of files that one poll opens.
     private static let openLimit = 1_024
 
-    /// The most bytes of the header of a CSV file.
+    /// The maximum size of the header of a CSV file.
     private static let headerLimit = 1 << 20
 
     init(_ files: FollowedFiles, ends: RecordEnds, readsFolders: Bool = false) {
@@ -98,7 +98,7 @@ final class FollowingReader: FileStreamReader {
         }
     }
 
-    /// Takes the result of the last scan, and queues the files that have more to read.
+    /// Applies the result of the last scan, and queues the files that have more to read.
     private func update() {
         let snapshot = self.files.snapshot(after: self.snapshot.number)
         guard snapshot != nil || self.needsUpdate else { return }
@@ -201,7 +201,8 @@ final class FollowingReader: FileStreamReader {
         }
     }
 
-    /// Whether a plain file still has its fingerprint, which shows that it was not truncated before the last read.
+    /// Returns whether a plain file still has its fingerprint, which shows that it was not truncated before the last
+    /// read.
     private static func isIntact(_ open: OpenSplit) throws(ConnectorError) -> Bool {
         let position = open.content.position
         for case let digest? in [open.file.record.head, open.file.record.anchor] {
@@ -239,7 +240,8 @@ final class FollowingReader: FileStreamReader {
         if self.splits[index].hasMoreToRead { self.queue.insert(index, at: 0) }
     }
 
-    /// Leaves a compressed file that is still being written until it changes, and rethrows any other error.
+    /// Suspends reading of a compressed file that is still being written until the file changes, and rethrows any other
+    /// error.
     private func suspend(_ index: Int, _ file: TrackedFile, after error: ConnectorError) throws(ConnectorError) {
         guard error.isTruncation else { throw error }
         self.drain(index, file, hasRest: true)

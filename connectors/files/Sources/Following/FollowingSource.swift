@@ -64,7 +64,9 @@ struct FollowingSource: WarningSource {
         return ConnectorError(.user, retry: .never, message)
     }
 
-    /// Files may come later, but a directory that isn't there is a mistake.
+    /// Checks that the directory of a pattern exists.
+    ///
+    /// Files may appear later, but a missing directory is an error.
     private static func checkDirectory(of text: String) throws(ConnectorError) {
         let pattern = GlobPattern(text)
         var directory = pattern.isAbsolute ? "/" : ""

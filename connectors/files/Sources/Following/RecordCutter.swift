@@ -1,32 +1,37 @@
 internal import ConnectorKit
 private import Glibc
 
-/// Where records end in bytes that go on.
+/// The rule for finding the ends of records in a continuing byte stream.
 enum RecordEnds: Hashable, Sendable {
     case lines
-    /// Lines, of which blank ones are none; a value that is closed is whole without a line's end.
+    /// One value per line, ignoring blank lines.
+    ///
+    /// A closed object or array is complete even without a newline.
     case json
-    /// Lines, of which those within quotes go on; with a header the first names the fields.
+    /// One record per line, except that newlines within quotes do not end a record.
+    ///
+    /// With a header, the first line names the fields.
     case csv(hasHeader: Bool, separator: UInt8 = UInt8(ascii: ","), hasQuotes: Bool = true)
 }
 
-/// Cuts bytes that come bit by bit into whole records, and hands them out as messages that lie in its memory.
+/// Splits incrementally arriving bytes into complete records, and delivers them as messages that point into its buffer.
 ///
 /// ## Order of calls
-/// `startBlock`; `begin` for each resource, then `room` and `add` for what was read, and `cut` until it gives nothing. What
-/// `cut` gave is valid until the next `startBlock`.
+/// Call `startBlock`, then `begin` for each resource. Read into the buffer from `room`, call `add`, and call `cut`
+/// until it
+/// produces nothing. The messages from `cut` are valid until the next `startBlock`.
 @safe
 final class RecordCutter {
-    /// Bytes read at a time, and bytes of a record at most.
+    /// The number of bytes to read at a time, and the maximum size of a record.
     private static let blockBytes = 256 << 10
     private static let recordLimit = 16 << 20
 
-    /// The most memory that is needed to tell that a record exceeds the limit.
+    /// The largest buffer that is needed to detect that a record exceeds the limit.
     private static let capacityLimit = RecordCutter.recordLimit + 1 + RecordCutter.keptBytes
 
     static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
-    /// How much of a table is looked at to find a title, and how much of that is shown.
+    /// The limits on how much of a CSV file is examined for a title, and how much of the title is shown.
     private static let headBytes = 4 << 10
     private static let titleLines = 10
     private static let titleBytes = 60
@@ -35,15 +40,17 @@ final class RecordCutter {
     private var memory: UnsafeMutableRawBufferPointer
     private var capacity = RecordCutter.blockBytes
 
-    /// What is of no message yet, and how far it was looked through.
+    /// The bytes that are not yet part of a message.
+    ///
+    /// `searched` is the index up to which they have been scanned.
     private var pending = 0..<0
     private var searched = 0
     private var isQuoted = false
 
-    /// Where the bytes of the resource begin in memory.
+    /// The index in `memory` at which the bytes of the resource start.
     private var resourceStart = 0
 
-    /// Whether messages lie in memory, which must stay where it is.
+    /// Whether delivered messages point into `memory`, which therefore must not move.
     private var isHeld = false
 
     /// Whether a record has to wait for the next block.
@@ -52,17 +59,19 @@ final class RecordCutter {
     /// The position of the first pending byte.
     private(set) var position: Int64 = 0
 
-    /// What is to be skipped at the position.
+    /// The input to skip at the current position.
     private var skip = ReadCursor.Skip.nothing
 
     /// The index of the first hole among the pending bytes, and whether the pending bytes continue a hole.
     private var holeStart: Int?
     private var isInHole = false
 
-    /// Where reading would have to continue after the records that were cut.
+    /// The point at which reading would resume after the records cut so far.
     var cursor: ReadCursor { ReadCursor(offset: self.position, skip: self.skip) }
 
-    /// The line that names the fields, with its end; each record is handed out behind it, since it stands alone.
+    /// The header line with its newline.
+    ///
+    /// It is prepended to each record, because each message is parsed on its own.
     private var header: [UInt8] = []
     private var needsHeader = false
     private var joined: UnsafeMutableRawBufferPointer
@@ -85,20 +94,20 @@ final class RecordCutter {
     /// Whether the field names must be known before a resource is read from its middle.
     var wantsHeader: Bool { self.hasHeader }
 
-    /// Bytes of room for which it is worth going on behind messages that are held.
+    /// The minimum free space that is worth reading into while delivered messages occupy the buffer.
     private static let leastRoom = 16 << 10
 
-    /// Bytes before the pending ones that are kept for ``anchor(before:in:)``.
+    /// The number of bytes before the pending ones that are kept for ``anchor(before:in:)``.
     private static let keptBytes = ByteDigest.anchorLimit
 
-    /// Nobody needs the messages any more that were handed out.
+    /// Starts a block, which invalidates the messages delivered so far.
     func startBlock() {
         self.isHeld = false
         self.isFull = false
         self.joinedCount = 0
     }
 
-    /// Whether something can be read into the block that was started.
+    /// Whether more input can be read into the current block.
     var hasRoom: Bool {
         !self.isFull && (!self.isHeld || self.capacity - self.pending.upperBound >= Self.leastRoom)
     }
@@ -122,12 +131,12 @@ final class RecordCutter {
         return unsafe ByteDigest(of: self.memory[start..<end], at: offset - Int64(end - start))
     }
 
-    /// Begins a resource, or continues in it.
+    /// Starts or resumes reading a resource.
     ///
     /// - Parameters:
-    ///   - cursor: The offset of the next byte that is added, and what to skip there.
-    ///   - preceding: The bytes before that offset, at most those of an anchor.
-    ///   - header: The first line, if reading does not begin with it.
+    ///   - cursor: The offset of the next byte that is added, and the input to skip there.
+    ///   - preceding: The bytes before that offset, up to the length of an anchor.
+    ///   - header: The header line, if reading starts after it.
     func begin(at cursor: ReadCursor, preceding: [UInt8] = [], header: [UInt8] = []) {
         self.resourceStart = self.isHeld ? self.pending.upperBound : 0
         unsafe UnsafeMutableRawBufferPointer(rebasing: self.memory[self.resourceStart...]).copyBytes(from: preceding)
@@ -171,7 +180,7 @@ final class RecordCutter {
         return unsafe UnsafeMutableRawBufferPointer(rebasing: self.memory[kept...])
     }
 
-    /// Takes on what was read into the room.
+    /// Accepts `count` bytes that were read into the buffer.
     func add(_ count: Int) {
         // The earlier bytes may end with the first part of a hole.
         let unsearched = self.pending.upperBound - ZeroHole.minimum
@@ -194,7 +203,7 @@ final class RecordCutter {
         self.findHole(from: self.pending.lowerBound)
     }
 
-    /// Sees that the first value of JSON doesn't go over several lines, as pretty-printed ones do.
+    /// Checks that the first JSON value does not span several lines, as pretty-printed values do.
     func checkIsOfLines(_ resource: String) throws(ConnectorError) {
         try self.checkBeginsWithNames(resource)
         guard self.ends == .json, self.position <= 3,
@@ -209,7 +218,7 @@ final class RecordCutter {
         throw ConnectorError(.user, retry: .never, message)
     }
 
-    /// A title above a table would be taken for the names of its columns.
+    /// Checks that a CSV file has no title above its header, which would be mistaken for the column names.
     private func checkBeginsWithNames(_ resource: String) throws(ConnectorError) {
         guard self.needsHeader, self.position <= 3, case .csv(_, let separator, _) = self.ends else { return }
         let head = unsafe Array(self.memory[self.pending].prefix(Self.headBytes))
@@ -218,7 +227,7 @@ final class RecordCutter {
         guard let first = lines.first else { return }
         let table = lines.dropFirst().drop { !$0.contains(separator) }
         let isTitle = !first.contains(separator) && table.count > 1 && table.allSatisfy { $0.contains(separator) }
-        // One column may well have texts with separators, in quotes.
+        // A single column may contain separators inside quotes.
         guard isTitle && !head.contains(UInt8(ascii: "\"")) || first.starts(with: Array("sep=".utf8)) else { return }
         let text = String(decoding: first.prefix(Self.titleBytes), as: UTF8.self)
         let message =
@@ -227,12 +236,12 @@ final class RecordCutter {
         throw ConnectorError(.user, retry: .never, message)
     }
 
-    /// The first byte that is no white space; nil where there is none yet.
+    /// Returns the index of the first byte that is not whitespace, or nil if there is none yet.
     private func firstLetter(from start: Int) -> Int? {
         (start..<max(start, self.pending.upperBound)).first { unsafe self.memory[$0] > UInt8(ascii: " ") }
     }
 
-    /// Leaves out a byte order mark at the beginning of a resource.
+    /// Skips a byte order mark at the start of a resource.
     private func skipMark() {
         let mark = Self.byteOrderMark
         guard self.position == 0, self.pending.count >= mark.count,
@@ -247,12 +256,13 @@ final class RecordCutter {
         self.searched = max(self.searched, end)
     }
 
-    /// Whether bytes wait for the end of their record.
+    /// Whether an incomplete record is pending.
     var hasRest: Bool { !self.pending.isEmpty }
 
-    /// Hands out whole records, as far as the block and this one's own memory have room.
+    /// Delivers complete records until the block or the cutter's own buffer is full.
     ///
-    /// `isAtEnd`: Nothing more is there at the moment. `isLast`: Nothing will ever be, so that the rest is a record.
+    /// `isAtEnd` means that no more input is currently available. `isLast` means that none will ever arrive, so the
+    /// remaining bytes form a record.
     func cut(into block: MessageBlock, split: Int, isAtEnd: Bool, isLast: Bool = false) {
         while !block.isFull {
             if self.isInHole || self.holeStart == self.pending.lowerBound { self.skipHole() }
@@ -315,7 +325,7 @@ final class RecordCutter {
         self.take(through: self.pending.upperBound)
     }
 
-    /// The record as it is handed out; nil where there is no room for it behind others.
+    /// Returns the bytes to deliver for a record, or nil if they do not fit after the earlier records.
     private func value(_ range: Range<Int>) -> UnsafeRawBufferPointer? {
         guard self.hasHeader else { return unsafe UnsafeRawBufferPointer(rebasing: self.memory[range]) }
         let count = self.header.count + range.count
@@ -338,9 +348,9 @@ final class RecordCutter {
         unsafe self.memory[range].allSatisfy { $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }
     }
 
-    // MARK: Ends
+    // MARK: Record boundaries
 
-    /// Behind the first pending record; nil where none is whole.
+    /// Returns the index after the first pending record, or nil if no record is complete.
     private func end(isAtEnd: Bool) -> Int? {
         let isQuoting = self.ends.isQuoting && self.skip != .restOfLine
         if let end = isQuoting ? self.endOutsideQuotes() : self.endOfLine(from: self.searched) { return end }
@@ -374,7 +384,9 @@ final class RecordCutter {
         return nil
     }
 
-    /// Whether a quote begins a field or is the second of two; in the middle of an unquoted field it is a character.
+    /// Returns whether a quote opens a field or is the second of an escaped pair.
+    ///
+    /// Inside an unquoted field, a quote is an ordinary character.
     private func opensField(at quote: Int) -> Bool {
         guard case .csv(_, let separator, _) = self.ends else { return false }
         let before = unsafe self.memory[self.pending.lowerBound..<quote]
@@ -387,9 +399,9 @@ extension RecordEnds {
     fileprivate var isQuoting: Bool { if case .csv(_, _, true) = self { true } else { false } }
 }
 
-/// Tells a value that is whole from the beginning of one.
+/// Distinguishes a complete JSON value from a prefix of one.
 enum JSONEnd {
-    /// Whether the bytes are one object or list that is closed at their end: nothing that belongs to it can follow.
+    /// Returns whether the bytes end with the close of an object or array, so that no more of the value can follow.
     static func isWhole(_ bytes: UnsafeRawBufferPointer) -> Bool {
         guard let last = unsafe bytes.last(where: { $0 > UInt8(ascii: " ") }),
             last == UInt8(ascii: "}") || last == UInt8(ascii: "]")

@@ -4,7 +4,9 @@ struct RotatedName {
     struct Origin: Hashable {
         let name: String
 
-        /// False if the name is as likely to belong to a separate log, as `worker-2.log` is beside `worker.log`.
+        /// Whether the origin is certain.
+        ///
+        /// It is not if the name could equally be a separate log, such as `worker-2.log` next to `worker.log`.
         let isCertain: Bool
     }
 
@@ -12,7 +14,7 @@ struct RotatedName {
     let uncompressed: String
     let isCompressed: Bool
 
-    /// The logs from which a number or a date leads to this name.
+    /// The logs from which this name can be derived by adding a number or a date.
     private(set) var origins: [Origin] = []
 
     /// Whether the name ends in a number or a date, as `app.log.1` does.
@@ -20,7 +22,7 @@ struct RotatedName {
 
     private static let compressions = [".gz", ".bz2", ".xz", ".zst", ".lz4"]
 
-    /// A number with this many digits is taken for a date.
+    /// The number of digits from which a number is treated as a date.
     private static let dateDigits = 8
 
     init(_ name: String) {
@@ -52,12 +54,12 @@ struct RotatedName {
         return shape
     }
 
-    /// Whether a rotation or a compression could have given this name to a file called `name`.
+    /// Returns whether rotation or compression could have given this name to a file called `name`.
     func derives(from name: String) -> Bool {
         self.isCompressed && self.uncompressed == name || self.origins.contains { $0.name == name }
     }
 
-    /// Returns the index of each separator that only a number or a date follows.
+    /// Returns the index of each separator that is followed only by a number or a date.
     private static func numberStarts(in bytes: ArraySlice<UInt8>) -> [Int] {
         var starts: [Int] = []
         for index in bytes.indices.dropFirst().reversed() {
@@ -76,7 +78,7 @@ struct RotatedName {
 
 /// A path split at its last slash.
 struct PathParts {
-    /// Ends in a slash, or is empty for the working directory.
+    /// The directory, which ends in a slash, or is empty for the working directory.
     let directory: String
     let name: String
 
@@ -89,6 +91,6 @@ struct PathParts {
     /// The name without its last extension.
     var stem: String { self.name.dropFirst().lastIndex(of: ".").map { String(self.name[..<$0]) } ?? self.name }
 
-    /// The directory above ``directory``, as far as the path names it.
+    /// The parent of ``directory``, to the extent that the path includes it.
     var parent: String { PathParts(String(self.directory.dropLast())).directory }
 }

@@ -9,7 +9,7 @@ struct TrackedFile: Sendable {
         case gone
     }
 
-    /// Changes whenever there may be more to read.
+    /// A value that changes whenever there may be more to read.
     struct Version: Hashable, Sendable {
         let stamp: FileStamp
         let readableLength: Int64
@@ -37,7 +37,7 @@ struct TrackedFile: Sendable {
     /// The time of the last change to the state or the content, in milliseconds.
     var changedAt: Int64?
 
-    /// The position at which a stream begins that has never read the file.
+    /// The position at which a stream that has never read the file starts.
     var startPosition: Int64 = 0
 
     /// The number of the scan that first found the file.
@@ -64,7 +64,7 @@ struct TrackedFile: Sendable {
     }
 }
 
-/// How the content of a file compares with a fingerprint.
+/// The result of comparing the content of a file with a fingerprint.
 enum ContentMatch {
     case full
     /// The head matches, but the content ends before the anchor does.
@@ -98,7 +98,7 @@ extension FileRecord {
         return anchor.length == 0 || anchor.matches(bytes) ? .full : .different
     }
 
-    /// Whether a rotation or a compression of this file could have produced a name.
+    /// Returns whether rotation or compression of this file could have produced a name.
     func isOrigin(of name: RotatedName) -> Bool {
         let current = PathParts(self.location).name
         if name.derives(from: PathParts(self.home).name) || name.derives(from: current) { return true }

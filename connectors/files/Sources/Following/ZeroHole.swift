@@ -2,14 +2,14 @@
 ///
 /// `copytruncate` leaves one at the beginning of a log whose writer does not append, and a crash can leave one anywhere.
 enum ZeroHole {
-    /// The length from which a run of zeros is a hole.
+    /// The minimum length of a run of zeros that is a hole.
     ///
     /// Shorter runs are data.
     static let minimum = 64
 
-    /// The same at the beginning of a file.
+    /// The minimum length of a hole at the start of a file.
     ///
-    /// Text in UTF-32 can begin with three zeros.
+    /// Text in UTF-32 can start with three zeros.
     static let leadingMinimum = 4
 
     /// Returns the start of the first hole that has at least ``minimum`` bytes within `from ..< to`.
@@ -32,7 +32,7 @@ enum ZeroHole {
     /// Returns the first index in `1 ... limit` at which a line begins, which is after a newline or at the start of a hole.
     static func firstLineStart(in memory: UnsafeRawPointer, count: Int, limit: Int) -> Int? {
         let newline = unsafe Newline.first(in: memory, from: 0, to: limit).map { $0 + 1 }
-        // A hole that includes the first byte has begun earlier.
+        // A hole that includes the first byte started earlier.
         let from = unsafe self.end(in: memory, from: 0, to: count)
         let hole = unsafe self.first(in: memory, from: from, to: min(count, (newline ?? limit) + Self.minimum))
         return hole ?? newline

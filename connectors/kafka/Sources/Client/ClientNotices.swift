@@ -1,9 +1,9 @@
 internal import CRdkafka
 internal import Synchronization
 
-/// What a client's callbacks have to say, until its owner asks.
+/// The events that a client's callbacks have reported, kept until the owner reads them.
 ///
-/// Isolation: callbacks come from the thread that polls; a lock keeps other threads apart all the same.
+/// Isolation: callbacks run on the polling thread, but a lock also protects against other threads.
 final class ClientNotices: Sendable {
     private struct State {
         var warning: KafkaFailure?
@@ -16,22 +16,24 @@ final class ClientNotices: Sendable {
 
     private let state = Mutex(State())
 
-    /// Whether records that can't be delivered are kept, so that they can be written again: as many as fit into a producer's queue.
+    /// Whether undeliverable records are kept so that they can be written again.
+    ///
+    /// Their number is bounded by the producer's queue.
     let keepsUndelivered: Bool
 
     init(keepsUndelivered: Bool = false) { self.keepsUndelivered = keepsUndelivered }
 
-    /// The newest problem that librdkafka goes on trying to overcome.
+    /// The most recent problem that librdkafka is still retrying.
     var warning: KafkaFailure? {
         self.state.withLock { $0.warning }
     }
 
-    /// What ended the client.
+    /// The fatal error that stopped the client.
     var failure: KafkaFailure? {
         self.state.withLock { $0.failure }
     }
 
-    /// How often a broker or a topic went away, behind which logs may be others.
+    /// The number of times that a broker or topic became unavailable, after which a log may have been replaced.
     var disturbanceCount: Int {
         self.state.withLock { $0.disturbanceCount }
     }
@@ -41,7 +43,7 @@ final class ClientNotices: Sendable {
         self.state.withLock { $0.undelivered }
     }
 
-    /// The records that were given up, in the order in which they were accepted.
+    /// Removes and returns the undelivered records, in the order in which the producer accepted them.
     func takeReturned() -> [ReturnedRecord] {
         let returned = self.state.withLock { state in
             defer { state.returned = [] }
@@ -50,21 +52,21 @@ final class ClientNotices: Sendable {
         return returned.sorted { $0.number < $1.number }
     }
 
-    /// Records reported so far, delivered or not.
+    /// The number of delivery reports so far, successful or not.
     var reportCount: Int {
         self.state.withLock { $0.reportCount }
     }
 
     func warn(_ warning: KafkaFailure) {
         self.state.withLock { state in
-            // That no broker is left says less than why the last one went away.
+            // "All brokers are down" is less informative than the reason why the last one failed.
             let isSummary = warning.code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN.rawValue
             if !isSummary || state.warning == nil { state.warning = warning }
             if warning.kind == .unreachable || warning.kind == .unknownTopic { state.disturbanceCount += 1 }
         }
     }
 
-    /// Forgets the warning: what it warned of is over.
+    /// Clears the warning after its cause has ended.
     func clearWarning() {
         self.state.withLock { $0.warning = nil }
     }
@@ -73,7 +75,7 @@ final class ClientNotices: Sendable {
         self.state.withLock { $0.failure = $0.failure ?? failure }
     }
 
-    /// Counts a record that Kafka has acknowledged, or given up.
+    /// Records the delivery report of a record that Kafka acknowledged or that could not be delivered.
     func report(_ undelivered: UndeliveredRecord?, returned: ReturnedRecord? = nil) {
         self.state.withLock { state in
             state.reportCount += 1
@@ -87,26 +89,26 @@ final class ClientNotices: Sendable {
     }
 }
 
-/// A record that a producer gave back.
+/// An undelivered record that a producer has returned.
 struct ReturnedRecord: Hashable, Sendable {
-    /// Its place among those that the producer accepted.
+    /// The sequence number of the record among those that the producer accepted.
     let number: Int
     let key: [UInt8]?
     let value: [UInt8]?
     let timestamp: Int64?
 
-    /// Encoded as `MessageHeaders`.
+    /// The headers, encoded as `MessageHeaders`.
     var headers: [UInt8] = []
 }
 
-/// A record that Kafka didn't take, as messages describe it.
+/// A description of a record that Kafka did not accept, for error messages.
 struct UndeliveredRecord: Hashable, Sendable {
     private static let keyPrefixLimit = 32
 
     let failure: KafkaFailure
     let byteCount: Int
 
-    /// The beginning of its key, readable; nil where it has none.
+    /// A printable prefix of the key, or nil if the record has no key.
     let keyPrefix: String?
 
     init(_ failure: KafkaFailure, key: UnsafeRawBufferPointer?, byteCount: Int) {
@@ -121,7 +123,7 @@ struct UndeliveredRecord: Hashable, Sendable {
         }
     }
 
-    /// "a record of 12 bytes with key 'a'".
+    /// A description such as "a record of 12 bytes with key 'a'".
     var summary: String {
         "a record of \(self.byteCount) bytes \(self.keyPrefix.map { "with key '\($0)'" } ?? "without a key")"
     }

@@ -1,9 +1,11 @@
-/// Properties that consumers get from Weir.
+/// The librdkafka properties that Weir sets for consumers.
 enum ConsumerProperties {
-    /// What the group is called where none is asked for; positions are never stored in it.
+    /// The group name that is used if none is specified.
+    ///
+    /// Offsets are never committed to it.
     static let unnamedGroup = "weir"
 
-    /// May be set to something else.
+    /// The default properties, which users may override.
     static let preset: [String: String] = {
         var properties = [
             "client.id": "weir",
@@ -12,7 +14,7 @@ enum ConsumerProperties {
             "queued.max.messages.kbytes": "65536",
             "queued.min.messages": "1000000",
         ]
-        // A queue that was full is looked at again after a second by libraries that don't know this property.
+        // Library versions without this property wait one second before they recheck a full queue.
         let pause = (name: "fetch.queue.backoff.ms", value: "10")
         if NativeConfiguration.verdict(on: pause.name, pause.value) == .accepted {
             properties[pause.name] = pause.value
@@ -20,14 +22,16 @@ enum ConsumerProperties {
         return properties
     }()
 
-    /// Of a client that asks about topics; for the positions of a group it needs its name.
+    /// Returns the properties of a client that queries topics.
+    ///
+    /// It needs the group's name to query the group's offsets.
     static func observer(group: String?) -> [String: String] {
         var properties = ["enable.auto.commit": "false", "allow.auto.create.topics": "false"]
         properties["group.id"] = group
         return properties
     }
 
-    /// Of a client that reads messages from positions that it is given, and never moves by itself.
+    /// Returns the properties of a client that reads from assigned positions and never resets them automatically.
     static func reader(group: String?) -> [String: String] {
         [
             "group.id": group ?? self.unnamedGroup,
@@ -38,11 +42,11 @@ enum ConsumerProperties {
         ]
     }
 
-    /// Of a client that reads single records.
+    /// Returns the properties of a client that reads single records.
     static func witness(group: String?) -> [String: String] {
         var properties = self.reader(group: group)
         properties["queued.min.messages"] = "1"
-        // Brokers send a whole batch all the same.
+        // Brokers still send a whole batch.
         properties["fetch.message.max.bytes"] = "1"
         properties["fetch.wait.max.ms"] = "100"
         return properties

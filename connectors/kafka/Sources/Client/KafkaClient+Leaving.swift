@@ -1,22 +1,22 @@
 internal import CRdkafka
 
 extension KafkaClient {
-    /// The first version that ends a consumer whatever became of its topics.
+    /// The first librdkafka version that can destroy a consumer regardless of the state of its topics.
     private static let mendedVersion: Int32 = 0x02_06_01
 
-    /// How long nothing may come any more before all partitions count as left, and the limit of that.
+    /// The quiet period after which all partitions are considered released, and the timeout for reaching it.
     private static let quiet = Duration.milliseconds(50)
     private static let leavingPatience = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 5
 
-    /// Stops reading partitions, before this client ends or reads others.
+    /// Stops reading partitions, before this client is destroyed or reads other partitions.
     ///
-    /// A message that waits in the queue of a partition whose topic was deleted keeps older libraries from ending, for ever. So the
-    /// queues are emptied, which only works once nothing is put into them.
+    /// In older library versions, a message queued for a partition of a deleted topic blocks shutdown indefinitely. The
+    /// queues are therefore drained, which works only once nothing more is added to them.
     func leave(_ partitions: [TopicPartition]) {
         guard !partitions.isEmpty else { return }
         guard rd_kafka_version() >> 8 < Self.mendedVersion else { return self.unassign(partitions) }
-        // A partition that is gone is found by its name as long as it is assigned.
+        // A deleted partition can be looked up by name only while it is assigned.
         let queues = partitions.compactMap {
             unsafe MessageQueue(rd_kafka_queue_get_partition(self.handle, $0.topic, $0.partition))
         }
@@ -37,19 +37,19 @@ extension KafkaClient {
         var list = TopicPartitionList(capacity: partitions.count)
         for partition in partitions { list.append(partition, offset: Int64(RD_KAFKA_OFFSET_INVALID)) }
         let error = unsafe list.withPointer { unsafe rd_kafka_incremental_unassign(self.handle, $0) }
-        // What can't be left needn't be.
+        // A partition that cannot be unassigned does not need to be.
         _ = unsafe KafkaFailure(consuming: error)
     }
 }
 
-/// One of the library's queues of messages that nobody wants any more.
+/// A librdkafka queue whose messages are to be discarded.
 @safe
 private final class MessageQueue {
     private static let messageCount = 1_000
 
     private let pointer: OpaquePointer
 
-    /// Takes over a reference to a queue; nil: there is none.
+    /// Takes ownership of a reference to a queue, or returns nil if the pointer is nil.
     init?(_ pointer: OpaquePointer?) {
         guard let pointer = unsafe pointer else { return nil }
         unsafe self.pointer = pointer
@@ -61,7 +61,7 @@ private final class MessageQueue {
 
     var isEmpty: Bool { unsafe rd_kafka_queue_length(self.pointer) == 0 }
 
-    /// Takes messages that are there, or come within a time, and frees them.
+    /// Discards the messages that are queued or arrive within the timeout.
     func dropMessages(milliseconds: Int32) {
         let messages = UnsafeMutableBufferPointer<UnsafeMutablePointer<rd_kafka_message_t>?>.allocate(
             capacity: Self.messageCount

@@ -1,15 +1,17 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// A connection to a cluster with exactly one owner: librdkafka's handle, its queue, and what its callbacks say.
+/// A connection to a Kafka cluster with exactly one owner.
 ///
-/// Threading: the library has threads of its own; calls come from the owner's, which serves the callbacks.
+/// It holds the librdkafka handle, its queue, and the events that its callbacks report.
+///
+/// Threading: the library has its own threads. All calls come from the owner's thread, which also runs the callbacks.
 @safe
 struct KafkaClient: ~Copyable {
     enum Kind: Hashable {
-        /// Asks a cluster about its topics; messages can't be read with it.
+        /// A client that queries a cluster's topics and cannot read messages.
         case observer
-        /// Reads messages; has a consumer group.
+        /// A client that reads messages and has a consumer group.
         case consumer
         case producer
     }
@@ -19,7 +21,7 @@ struct KafkaClient: ~Copyable {
     /// An `rd_kafka_t`, valid as long as this value.
     let handle: OpaquePointer
 
-    /// Where messages, reports and errors arrive: an `rd_kafka_queue_t`.
+    /// The `rd_kafka_queue_t` on which messages, delivery reports and errors arrive.
     let queue: OpaquePointer
 
     let notices: ClientNotices
@@ -27,11 +29,11 @@ struct KafkaClient: ~Copyable {
     private let retainedNotices: Unmanaged<ClientNotices>
     private let retainedWake: Unmanaged<WakeSignal>
 
-    /// Starts a client; it connects by itself.
+    /// Starts a client, which connects automatically.
     ///
-    /// `wake` is called from threads of the library when something arrives in an empty queue, and must be quick.
+    /// Throws if the properties are inconsistent or a file that they name cannot be read.
     ///
-    /// - Throws: Properties contradict one another, or a file that they name can't be read.
+    /// `wake` is called on the library's threads when an event arrives in an empty queue, and must return quickly.
     init(
         _ kind: Kind,
         _ configuration: KafkaConfiguration,
@@ -64,17 +66,19 @@ struct KafkaClient: ~Copyable {
         )
     }
 
-    /// Gives up what is under way; messages and topics that came from this client must be gone.
+    /// Aborts pending operations.
+    ///
+    /// All messages and topics obtained from this client must already be released.
     deinit {
         unsafe rd_kafka_queue_cb_event_enable(self.queue, nil, nil)
         unsafe rd_kafka_queue_destroy(self.queue)
-        // Nothing of a reader depends on a proper good-bye to its group: it never joined.
+        // A reader never joins its consumer group, so it does not need to leave the group cleanly.
         unsafe rd_kafka_destroy_flags(self.handle, RD_KAFKA_DESTROY_F_NO_CONSUMER_CLOSE)
         unsafe self.retainedNotices.release()
         unsafe self.retainedWake.release()
     }
 
-    /// Serves callbacks, those that come within a time included.
+    /// Runs pending callbacks, including those that arrive within the timeout.
     func serve(milliseconds: Int32 = 0) {
         _ = unsafe rd_kafka_poll(self.handle, milliseconds)
     }
@@ -99,7 +103,7 @@ struct KafkaClient: ~Copyable {
         unsafe native.withPointer { pointer in
             unsafe rd_kafka_conf_set_opaque(pointer, opaque)
             unsafe rd_kafka_conf_set_error_cb(pointer, receiveError)
-            // Nothing is written to standard error but what somebody asked for.
+            // The library logs to standard error only if the user has set the `debug` property.
             if !logs { unsafe rd_kafka_conf_set_log_cb(pointer) { _, _, _, _ in } }
             if kind == .producer { unsafe rd_kafka_conf_set_dr_msg_cb(pointer, receiveReport) }
             if kind == .consumer { unsafe rd_kafka_conf_set_offset_commit_cb(pointer, receiveCommit) }
@@ -119,7 +123,7 @@ struct KafkaClient: ~Copyable {
             unsafe handle = rd_kafka_new(type, settings, buffer, count)
         }
         guard let handle = unsafe handle else {
-            // The library takes the settings over only if it succeeds.
+            // The library takes ownership of the settings only if it succeeds.
             unsafe rd_kafka_conf_destroy(settings)
             let reason = configuration.redacted(message)
             throw ConnectorError(.user, retry: .never, "can't use \(configuration): \(reason); check :properties")
@@ -129,7 +133,7 @@ struct KafkaClient: ~Copyable {
 
     private static func mainQueue(_ kind: Kind, _ handle: OpaquePointer) -> OpaquePointer {
         guard kind == .consumer else { return unsafe rd_kafka_queue_get_main(handle) }
-        // Callbacks arrive among the messages: one queue has everything.
+        // Deliver callbacks on the consumer queue, so that one queue carries all events.
         _ = unsafe rd_kafka_poll_set_consumer(handle)
         guard let queue = unsafe rd_kafka_queue_get_consumer(handle) else {
             preconditionFailure("a consumer has a group.id, and so a queue")
@@ -138,7 +142,7 @@ struct KafkaClient: ~Copyable {
     }
 }
 
-/// Lets a C callback call a closure.
+/// A box that lets a C callback call a closure.
 private final class WakeSignal: Sendable {
     let wake: @Sendable () -> Void
 

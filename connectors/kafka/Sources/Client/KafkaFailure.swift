@@ -1,11 +1,11 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// A failure as librdkafka reports it.
+/// A failure reported by librdkafka.
 struct KafkaFailure: Error, Hashable, Sendable {
     let code: Int32
 
-    /// What the library adds to the code, with the secrets that it may quote; empty: nothing.
+    /// The library's additional description, which may quote secrets, or an empty string.
     let detail: String
 
     init(_ code: rd_kafka_resp_err_t, detail: String = "") {
@@ -13,9 +13,7 @@ struct KafkaFailure: Error, Hashable, Sendable {
         self.detail = detail
     }
 
-    /// Takes over an error object.
-    ///
-    /// - Returns: Nil where there is none.
+    /// Takes ownership of an error object, or returns nil if there is no error.
     init?(consuming error: OpaquePointer?) {
         guard let error = unsafe error else { return nil }
         defer { unsafe rd_kafka_error_destroy(error) }
@@ -23,18 +21,20 @@ struct KafkaFailure: Error, Hashable, Sendable {
         self.init(unsafe rd_kafka_error_code(error), detail: text)
     }
 
-    /// What happened, in a sentence's middle: "Broker: Unknown topic or partition (UNKNOWN_TOPIC_OR_PART)".
+    /// A description for use within a sentence, such as "Broker: Unknown topic or partition (UNKNOWN_TOPIC_OR_PART)".
     var reason: String {
         let code = rd_kafka_resp_err_t(rawValue: self.code)
         let text = unsafe rd_kafka_err2str(code).map { unsafe String(cString: $0) } ?? "error \(self.code)"
         let name = unsafe rd_kafka_err2name(code).map { unsafe String(cString: $0) } ?? "\(self.code)"
-        // The detail of most errors is their text again.
+        // For most errors, the detail only repeats the text.
         return self.detail.isEmpty || self.detail == text ? "\(text) (\(name))" : "\(self.detail) (\(name))"
     }
 
     var kind: FailureKind { FailureKind(rd_kafka_resp_err_t(rawValue: self.code)) }
 
-    /// An error that says what was attempted, what happened and what to do: `advice`, or what its kind knows.
+    /// Returns an error that states what was attempted, why it failed and what to do.
+    ///
+    /// If `advice` is nil, the default advice for the kind of failure is used.
     func error(
         _ attempt: String,
         _ configuration: KafkaConfiguration,
@@ -48,9 +48,9 @@ struct KafkaFailure: Error, Hashable, Sendable {
     }
 }
 
-/// What kind of failure a code stands for, and so what can be done about it.
+/// The category of an error code, which determines how the failure is handled.
 ///
-/// Codes that aren't listed, such as those of newer libraries, are ``other``.
+/// Unlisted codes, such as those of newer library versions, are ``other``.
 enum FailureKind: Hashable, Sendable {
     case unreachable
     case notAuthenticated
@@ -63,13 +63,13 @@ enum FailureKind: Hashable, Sendable {
     case timeRefused
     case notAcknowledged
     case fenced
-    /// The cluster is about to change leaders or coordinators.
+    /// The cluster is changing leaders or coordinators.
     case unsettled
     case corrupt
     case unsupported
     case wrongSetting
     case transactionTooLong
-    /// A record that the producer gave up because of something else.
+    /// The producer dropped the record because of another failure.
     case dropped
     case other
 

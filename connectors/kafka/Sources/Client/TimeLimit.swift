@@ -1,4 +1,4 @@
-/// How long an operation may wait for a cluster.
+/// The deadline of an operation that waits for a cluster.
 struct TimeLimit: Sendable {
     let duration: Duration
     private let deadline: ContinuousClock.Instant
@@ -10,7 +10,7 @@ struct TimeLimit: Sendable {
 
     var isOver: Bool { self.milliseconds() == 0 }
 
-    /// What is left, at most `limit`, as librdkafka takes it.
+    /// Returns the remaining time in milliseconds, at most `limit`, in the type that librdkafka expects.
     func milliseconds(atMost limit: Int32 = .max) -> Int32 {
         let left = max(.zero, self.deadline - .now)
         let (seconds, attoseconds) = left.components

@@ -1,18 +1,20 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Answers questions about a cluster's topics; each waits for it, all of them together within a time limit.
+/// A client for blocking queries about a cluster's topics.
+///
+/// All of its queries share one deadline.
 struct TopicDirectory: ~Copyable {
-    /// How long a job waits to learn of its topics.
+    /// The time that a job waits for information about its topics.
     static let patience = Duration.seconds(30)
 
-    /// Partitions that one source may have.
+    /// The maximum number of partitions of one source.
     static let partitionLimit = 100_000
 
-    /// How long a topic that isn't there may take to be made by a broker that does so when asked.
+    /// The time that a broker with automatic topic creation may take to create a missing topic.
     private static let creationPatience = Duration.seconds(5)
 
-    /// The wait between two tries, and the first try's own limit.
+    /// The delay between attempts, and the timeout of the first attempt.
     private static let retryMilliseconds: Int32 = 100
     private static let firstTryMilliseconds: Int32 = 2_000
 
@@ -22,17 +24,17 @@ struct TopicDirectory: ~Copyable {
     private let createsTopics: Bool
     private let tell: @Sendable (String) -> Void
 
-    /// Prepares to ask, and connects meanwhile.
+    /// Creates the client, which connects in the background.
     ///
-    /// `createsTopics`: Whether to ask for a topic is to ask for it to be made, as it is when one is written. `tell` hears why
-    /// there is no answer yet.
+    /// If `createsTopics` is true, querying a topic also requests its creation, as writing to it would. `tell` receives
+    /// the reason why there is no response yet.
     init(
         _ configuration: KafkaConfiguration,
         createsTopics: Bool = false,
         patience: Duration = patience,
         tell: @escaping @Sendable (String) -> Void = { _ in }
     ) throws(ConnectorError) {
-        // As a writer has them, so that what contradicts them is found out here.
+        // Use the properties of a writer, so that conflicting settings are detected here.
         let properties =
             createsTopics
             ? configuration.properties(preset: ProducerProperties.preset, required: ProducerProperties.writer)
@@ -47,14 +49,12 @@ struct TopicDirectory: ~Copyable {
         self.tell = tell
     }
 
-    /// The names of all topics, sorted.
+    /// Returns the sorted names of all topics.
     func topicNames() throws(ConnectorError) -> [String] {
         try self.metadata(of: nil, "list the topics").map(\.name).sorted()
     }
 
-    /// The partitions of a topic, in their order.
-    ///
-    /// - Throws: There is no such topic.
+    /// Returns the partitions of a topic in order, and throws if the topic does not exist.
     func partitions(of topic: String) throws(ConnectorError) -> [TopicPartition] {
         let attempt = "list the partitions of topic \(topic)"
         let creation = TimeLimit(self.createsTopics ? Self.creationPatience : .zero)
@@ -71,23 +71,24 @@ struct TopicDirectory: ~Copyable {
         }
     }
 
-    /// Where the partitions' records begin.
+    /// Returns the offset of the first record of each partition.
     func firstPositions(of partitions: [TopicPartition]) throws(ConnectorError) -> [Int64] {
         try self.edges(of: partitions, Int64(RD_KAFKA_OFFSET_BEGINNING), "find the first records")
     }
 
-    /// Behind the partitions' last records.
+    /// Returns the offset after the last record of each partition.
     func endPositions(of partitions: [TopicPartition]) throws(ConnectorError) -> [Int64] {
         try self.edges(of: partitions, Int64(RD_KAFKA_OFFSET_END), "find the last records")
     }
 
-    /// The first positions whose records have a time or a later one; nil: there is none yet.
+    /// Returns, for each partition, the first offset whose timestamp is at or after `time`, or nil if there is none
+    /// yet.
     func positions(of partitions: [TopicPartition], at time: Int64) throws(ConnectorError) -> [Int64?] {
         let attempt = "find the records of time \(time)"
         return try self.positions(of: partitions, at: time, attempt)
     }
 
-    /// Where the group has come to; nil: it knows nothing of that partition.
+    /// Returns the group's committed offset for each partition, or nil if it has none.
     func committedPositions(of partitions: [TopicPartition]) throws(ConnectorError) -> [Int64?] {
         let attempt = "read the positions of group \(self.configuration.group ?? "")"
         let nowhere = Int64(RD_KAFKA_OFFSET_INVALID)
@@ -96,7 +97,7 @@ struct TopicDirectory: ~Copyable {
         }
     }
 
-    // MARK: - Asking
+    // MARK: - Queries
 
     private struct Topic {
         let name: String
@@ -128,7 +129,9 @@ struct TopicDirectory: ~Copyable {
         return topics
     }
 
-    /// The protocol has names for both ends of a log where it takes times, so that one question to each broker suffices.
+    /// Returns the start or end offsets.
+    ///
+    /// The protocol accepts special timestamps for both ends of a log, so one request per broker is enough.
     private func edges(
         of partitions: [TopicPartition],
         _ edge: Int64,
@@ -162,25 +165,26 @@ struct TopicDirectory: ~Copyable {
             var list = TopicPartitionList(capacity: partitions.count)
             for partition in partitions { list.append(partition, offset: offset) }
             let code = unsafe list.withPointer { unsafe call($0, milliseconds) }
-            // Where no partition has a leader the call says that it knows none, and each of them why.
+            // If no partition has a leader, the call reports unknown partitions, and each partition carries the actual
+            // cause.
             let overall = code == RD_KAFKA_RESP_ERR_NO_ERROR ? nil : KafkaFailure(code)
             if let overall, overall.kind != .unknownTopic { return overall }
             if let failure = list.firstFailure ?? overall { return failure }
-            // Negative offsets stand for places without a number.
+            // A negative offset is a sentinel, not a position.
             positions = (0..<list.count).map { list.offset(at: $0) }.map { $0 < 0 ? nil : $0 }
             return nil
         }
         return positions
     }
 
-    /// Asks until there is an answer, an error that stays, or no time left.
+    /// Retries a request until it succeeds, fails permanently or times out.
     private func ask(_ attempt: String, _ question: (_ milliseconds: Int32) -> KafkaFailure?) throws(ConnectorError) {
         var tryMilliseconds = Self.firstTryMilliseconds
         var tryCount = 0
         while true {
             guard let failure = question(self.limit.milliseconds(atMost: tryMilliseconds)) else { return }
             self.client.serve()
-            // The library tries for ever to log in with a wrong password.
+            // The library retries a login with a wrong password indefinitely.
             if let warning = self.client.notices.warning, warning.kind == .notAuthenticated {
                 throw self.error(warning, attempt)
             }
@@ -197,7 +201,8 @@ struct TopicDirectory: ~Copyable {
         self.cause(of: failure).error("\(attempt) of \(self.configuration)", self.configuration)
     }
 
-    /// That no broker answered in time says less than why none could be reached.
+    /// Returns the underlying cause of a failure, because a timeout is less informative than the reason why no broker
+    /// was reachable.
     private func cause(of failure: KafkaFailure) -> KafkaFailure {
         failure.kind == .unreachable ? self.client.notices.warning ?? failure : failure
     }

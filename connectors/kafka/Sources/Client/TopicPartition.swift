@@ -1,12 +1,14 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// A partition of a topic: what a split of a stream is.
+/// A partition of a topic, which is one split of a stream.
 struct TopicPartition: Hashable, Sendable {
     let topic: String
     let partition: Int32
 
-    /// `clicks/3`: no topic has a slash in its name.
+    /// The name of the split, such as `clicks/3`.
+    ///
+    /// Topic names never contain a slash.
     var name: String { "\(self.topic)/\(self.partition)" }
 
     init(topic: String, partition: Int32) {
@@ -14,7 +16,7 @@ struct TopicPartition: Hashable, Sendable {
         self.partition = partition
     }
 
-    /// Nil where the name isn't one of a topic's partition.
+    /// Parses the name of a split, or returns nil if it does not identify a partition.
     init?(name: String) {
         guard let slash = name.lastIndex(of: "/"), let partition = Int32(name[name.index(after: slash)...]) else {
             return nil
@@ -23,7 +25,7 @@ struct TopicPartition: Hashable, Sendable {
         self.init(topic: String(name[..<slash]), partition: partition)
     }
 
-    /// - Throws: A checkpoint names a split that can't be one of Kafka's.
+    /// Creates the partition for a split, and throws if a checkpoint names a split that is not a Kafka partition.
     init(split: StreamSplit) throws(ConnectorError) {
         guard let parsed = TopicPartition(name: split.name) else {
             let message =
@@ -34,7 +36,7 @@ struct TopicPartition: Hashable, Sendable {
     }
 }
 
-/// librdkafka's list of partitions, each with an offset.
+/// A librdkafka list of partitions, each with an offset.
 @safe
 struct TopicPartitionList: ~Copyable {
     private let pointer: UnsafeMutablePointer<rd_kafka_topic_partition_list_t>
@@ -61,7 +63,7 @@ struct TopicPartitionList: ~Copyable {
         unsafe added.pointee.metadata_size = bytes.count
     }
 
-    /// The text that was committed with an offset.
+    /// Returns the metadata string that was committed with an offset.
     func metadata(at index: Int) -> String {
         precondition(index >= 0 && index < self.count, "a list has this partition")
         let element = unsafe self.pointer.pointee.elems[index]
@@ -77,14 +79,14 @@ struct TopicPartitionList: ~Copyable {
         return unsafe self.pointer.pointee.elems[index].offset
     }
 
-    /// What went wrong with one partition of it; nil: nothing.
+    /// Returns the error of one partition, or nil if it has none.
     func failure(at index: Int) -> KafkaFailure? {
         precondition(index >= 0 && index < self.count, "a list has this partition")
         let code = unsafe self.pointer.pointee.elems[index].err
         return code == RD_KAFKA_RESP_ERR_NO_ERROR ? nil : KafkaFailure(code)
     }
 
-    /// The first thing that went wrong with a partition of it.
+    /// The first error among the partitions.
     var firstFailure: KafkaFailure? {
         for index in 0..<self.count {
             if let failure = self.failure(at: index) { return failure }

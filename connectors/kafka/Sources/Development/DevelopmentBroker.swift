@@ -1,25 +1,30 @@
 internal import CRdkafka
 public import ConnectorKit
 
-/// A broker in this process, for trying programs out without one: it keeps records in memory, and transactions mean nothing to
-/// it.
+/// An in-process Kafka broker for trying out programs.
 ///
-/// It keeps 5 MiB a partition, and drops the oldest records of one that is full.
+/// It keeps records in memory and does not implement transactions.
+///
+/// It keeps 5 MiB per partition, and drops the oldest records of a full partition.
 // SAFETY: both handles are set once, and librdkafka's functions on them may be called from any thread.
 @safe
 public final class DevelopmentBroker: @unchecked Sendable {
-    /// Partitions of the topics that are made; what they hold together is `partitionCount` × 5 MiB.
+    /// The number of partitions of each created topic.
+    ///
+    /// A topic holds at most `partitionCount` × 5 MiB.
     public static let partitionCount = 16
 
-    /// Bytes that may be put into a topic before its oldest records might go: partitions aren't filled evenly.
+    /// The number of bytes that can be written to a topic before its oldest records may be dropped.
+    ///
+    /// It allows for partitions filling unevenly.
     public static let topicBytesLimit: Int64 = Int64(partitionCount) * (5 << 20) / 2
 
     private let client: OpaquePointer
     private let cluster: OpaquePointer
 
-    /// Starts it on a port of its own on the loopback interface, with these topics.
+    /// Starts a broker with these topics, on its own port of the loopback interface.
     ///
-    /// - Throws: librdkafka can't start it.
+    /// Throws if librdkafka cannot start it.
     public init(topics: [String]) throws(ConnectorError) {
         let settings = unsafe rd_kafka_conf_new()
         unsafe rd_kafka_conf_set_log_cb(settings) { _, _, _, _ in }
@@ -45,7 +50,7 @@ public final class DevelopmentBroker: @unchecked Sendable {
         unsafe rd_kafka_destroy(self.client)
     }
 
-    /// Where clients find it: `host:port`.
+    /// The address that clients connect to, as `host:port`.
     public var brokers: String {
         unsafe rd_kafka_mock_cluster_bootstraps(self.cluster).map { unsafe String(cString: $0) } ?? ""
     }

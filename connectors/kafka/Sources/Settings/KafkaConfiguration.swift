@@ -1,9 +1,11 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// How brokers are reached: checked when a program is, so that only the brokers can object later.
+/// The settings for connecting to brokers.
+///
+/// They are validated when the program is checked, so only the brokers can reject them later.
 struct KafkaConfiguration: Sendable {
-    /// What sources and sinks have in common.
+    /// The options that sources and sinks share.
     static let options = [
         OptionDeclaration("brokers", .texts("a string, \"host:port,host:port\"")),
         OptionDeclaration(
@@ -16,7 +18,7 @@ struct KafkaConfiguration: Sendable {
         ),
     ]
 
-    /// Who runs a program often says where its brokers are.
+    /// The requirement for a list of brokers, which is often supplied when the program is run.
     static let brokersNeed = SettingNeed(
         "brokers",
         defaults: ["kafka.brokers", "kafka.bootstrap.servers"],
@@ -24,13 +26,13 @@ struct KafkaConfiguration: Sendable {
         help: "give it :brokers \"host:port\", or run with -D kafka.brokers=host:port or --dev-broker"
     )
 
-    /// `host:port,host:port`.
+    /// The bootstrap brokers, as `host:port,host:port`.
     let brokers: String
 
-    /// The consumer group that positions are published to; nil: none.
+    /// The consumer group to which offsets are committed, or nil if there is none.
     let group: String?
 
-    /// Properties of librdkafka that the program or the defaults give.
+    /// The librdkafka properties from the program or the defaults.
     private let properties: [String: String]
 
     init(brokers: String, group: String? = nil, properties: [String: String] = [:]) {
@@ -39,7 +41,9 @@ struct KafkaConfiguration: Sendable {
         self.properties = properties
     }
 
-    /// - Throws: There are no brokers, or a default isn't known, is refused or has a wrong value.
+    /// Creates the configuration of a call.
+    ///
+    /// Throws if no brokers are specified, or if a default is unknown, not allowed or invalid.
     init(_ call: ConnectorSettings, defaults: KafkaDefaults) throws(ConnectorError) {
         self.brokers = try Self.brokers(call, defaults)
         self.group = call.text("group") ?? defaults.group
@@ -55,12 +59,14 @@ struct KafkaConfiguration: Sendable {
         self.properties = properties
     }
 
-    /// The value of a property that was set.
+    /// Returns the value of a property, if it was set.
     func value(of property: String) -> String? {
         self.properties[property]
     }
 
-    /// Properties in the order to set them: `preset`, what was asked for, then `required`, which nothing overrides.
+    /// Returns the properties to set.
+    ///
+    /// The user's properties override `preset`, and `required` overrides both.
     func properties(preset: [String: String], required: [String: String]) -> [(name: String, value: String)] {
         var all = preset
         all.merge(self.properties) { $1 }
@@ -69,7 +75,7 @@ struct KafkaConfiguration: Sendable {
         return all.sorted { $0.key < $1.key }.map { (name: $0.key, value: $0.value) }
     }
 
-    /// A text without the secrets that it may quote.
+    /// Returns `text` with any secrets that it quotes redacted.
     func redacted(_ text: String) -> String {
         var text = text
         for (name, value) in self.properties.sorted(by: { $0.key < $1.key })
@@ -103,7 +109,7 @@ struct KafkaConfiguration: Sendable {
         }
     }
 
-    /// Asks the library whether a property can have a value; what is wrong with it, nil if nothing is.
+    /// Validates a property with the library, and returns the problem, or nil if there is none.
     private static func problem(_ name: String, _ value: String, called: String) -> String? {
         if let reason = KafkaProperty.refusal(of: name) { return "\(called) can't be set: \(reason)" }
         switch NativeConfiguration.verdict(on: name, value) {
@@ -120,7 +126,7 @@ struct KafkaConfiguration: Sendable {
     }
 }
 
-/// Reflection finds no secret in it.
+/// A description and mirror that expose no secrets.
 extension KafkaConfiguration: CustomStringConvertible, CustomReflectable {
     var description: String { "Kafka at \(self.brokers)" }
 

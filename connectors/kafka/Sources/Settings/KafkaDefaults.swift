@@ -1,11 +1,13 @@
-/// Settings that apply where a call says nothing: of the command line, the environment, a file.
+/// The settings that apply if a call omits them.
+///
+/// They come from the command line, the environment or a file.
 struct KafkaDefaults: Sendable {
     static let prefix = "kafka."
 
     let brokers: String?
     let group: String?
 
-    /// Properties of librdkafka, without the prefix.
+    /// The librdkafka properties, without the prefix.
     let properties: [String: String]
 
     init(_ defaults: [String: String]) {
@@ -13,7 +15,7 @@ struct KafkaDefaults: Sendable {
         for (name, value) in defaults where name.hasPrefix(Self.prefix) {
             named[String(name.dropFirst(Self.prefix.count))] = value
         }
-        // Unlike in a program, here the library's own names can mean nothing else.
+        // Unlike in a program, the library's own names are unambiguous here, so they are accepted.
         let servers = named.removeValue(forKey: "bootstrap.servers")
         self.brokers = named.removeValue(forKey: "brokers") ?? servers
         self.group = named.removeValue(forKey: "group.id")
@@ -21,7 +23,7 @@ struct KafkaDefaults: Sendable {
     }
 }
 
-/// Reflection finds no secret in it.
+/// A description and mirror that expose no secrets.
 extension KafkaDefaults: CustomStringConvertible, CustomReflectable {
     var description: String { "Kafka's defaults" }
 

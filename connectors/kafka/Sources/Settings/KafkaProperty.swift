@@ -1,15 +1,15 @@
-/// What Weir knows about properties of librdkafka by their names.
+/// The classification of librdkafka properties by name.
 enum KafkaProperty {
-    /// What stands for a secret in texts.
+    /// The placeholder that replaces a secret in messages.
     static let redacted = "…"
 
-    /// Whether its value must not be seen: passwords, private keys, tokens.
+    /// Returns whether a property's value must be hidden, as for passwords, private keys and tokens.
     static func isSecret(_ name: String) -> Bool {
         let parts = ["password", "secret", "key.pem", "oauthbearer.config", "token"]
         return parts.contains { name.contains($0) }
     }
 
-    /// Why a property can't be set; nil: it can.
+    /// Returns the reason why a property cannot be set, or nil if it can.
     static func refusal(of name: String) -> String? {
         if let reason = self.refusals[name] { return reason }
         if name.hasSuffix("_cb") || name == "opaque" || name == "interceptors" || name == "default_topic_conf" {

@@ -1,13 +1,15 @@
 internal import CRdkafka
 private import Glibc
 
-/// librdkafka's own set of properties, until a client takes it over.
+/// A librdkafka configuration object, which is owned here until a client takes it over.
 @safe
 struct NativeConfiguration: ~Copyable {
     enum Verdict: Hashable {
         case accepted
         case unknown
-        /// In the library's words, which may quote the value.
+        /// The value is invalid.
+        ///
+        /// The library's message may quote it.
         case invalid(String)
     }
 
@@ -23,7 +25,7 @@ struct NativeConfiguration: ~Copyable {
         unsafe rd_kafka_conf_destroy(self.pointer)
     }
 
-    /// The names of all properties, other names of the same one included, in no order.
+    /// The names of all properties, including aliases, in no particular order.
     static var propertyNames: [String] {
         var text: UnsafeMutablePointer<CChar>?
         var count = 0
@@ -32,7 +34,7 @@ struct NativeConfiguration: ~Copyable {
         unsafe fclose(stream)
         defer { unsafe free(text) }
         guard let text = unsafe text else { return [] }
-        // A table whose first column holds the names.
+        // The output is a table whose first column holds the names.
         return unsafe String(cString: text).split(separator: "\n").compactMap { line in
             let name = line.prefix { $0 != " " && $0 != "|" }
             return line.contains("|") && !name.isEmpty && name != "Property" ? String(name) : nil
@@ -44,7 +46,7 @@ struct NativeConfiguration: ~Copyable {
     }
 
     func set(_ name: String, _ value: String) -> Verdict {
-        // C ends a text there: a password would be another one.
+        // C would truncate the string at a NUL, which would silently change a password.
         guard !value.utf8.contains(0) else { return .invalid("it has a zero character; leave that out") }
         var result = RD_KAFKA_CONF_OK
         let message = unsafe NativeText.make(capacity: Self.messageCapacity) { buffer, count in
@@ -61,7 +63,7 @@ struct NativeConfiguration: ~Copyable {
         unsafe body(self.pointer)
     }
 
-    /// The pointer, for a client that takes it over.
+    /// Releases ownership of the pointer, for a client to take over.
     consuming func release() -> OpaquePointer {
         let pointer = unsafe self.pointer
         discard self
@@ -69,9 +71,11 @@ struct NativeConfiguration: ~Copyable {
     }
 }
 
-/// Texts that C functions write into a buffer.
+/// Reads strings that C functions write into a buffer.
 enum NativeText {
-    /// What `body` wrote up to the first zero byte; empty where it wrote nothing.
+    /// Returns the string that `body` wrote, up to the first NUL.
+    ///
+    /// It is empty if `body` wrote nothing.
     static func make(capacity: Int, _ body: (UnsafeMutablePointer<CChar>?, Int) -> Void) -> String {
         let bytes = unsafe [CChar](unsafeUninitializedCapacity: capacity) { buffer, count in
             unsafe buffer.initialize(repeating: 0)

@@ -1,12 +1,12 @@
 internal import ConnectorKit
 
-/// Where a job that never read a topic begins.
+/// The position at which a job starts reading a topic for the first time.
 enum StartPosition: Hashable, Sendable {
     case earliest
     case latest
-    /// Where the group has come to; a partition that it knows nothing about, at its beginning.
+    /// The group's committed offset, or the start of a partition that has none.
     case committed
-    /// At the first record of this time or later, in milliseconds since 1970.
+    /// The first record at or after this time, in milliseconds since 1970.
     case time(Int64)
 
     static let option = OptionDeclaration(
@@ -17,7 +17,7 @@ enum StartPosition: Hashable, Sendable {
         ])
     )
 
-    /// The group whose positions are meant.
+    /// The requirement for a consumer group when starting from committed offsets.
     static let groupNeed = SettingNeed(
         "group",
         defaults: ["kafka.group.id"],
@@ -28,7 +28,7 @@ enum StartPosition: Hashable, Sendable {
         return true
     }
 
-    /// - Throws: The option `:from` needs a group that isn't named.
+    /// Reads the option `:from`, and throws if it needs a group and none is specified.
     init(_ call: ConnectorSettings, group: String?) throws(ConnectorError) {
         switch call.options["from"] {
         case .string("latest"):

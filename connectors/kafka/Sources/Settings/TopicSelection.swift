@@ -1,32 +1,32 @@
 internal import ConnectorKit
 internal import RegularExpressions
 
-/// Which topics a source reads.
+/// The topics that a source reads.
 enum TopicSelection: Sendable {
     case names([String])
-    /// Those whose whole names match one of the patterns.
+    /// The topics whose whole names match one of the patterns.
     case patterns([TopicPattern])
 
-    /// Topics that one call may name.
+    /// The maximum number of topics that one call may name.
     static let nameLimit = 1_000
 
-    /// What Kafka allows.
+    /// The maximum length of a topic name that Kafka allows.
     static let nameLengthLimit = 249
 
-    /// - Throws: A topic is named twice.
+    /// Selects topics by name, and throws if a topic is listed twice.
     init(names: [String], _ call: ConnectorSettings) throws(ConnectorError) {
         guard Set(names).count == names.count else { throw call.error("a topic is named twice") }
         self = .names(names)
     }
 
-    /// - Throws: One isn't a regular expression.
+    /// Selects topics by pattern, and throws if a pattern is not a valid regular expression.
     init(patterns: [String]) throws(ConnectorError) {
         var compiled: [TopicPattern] = []
         for pattern in patterns { compiled.append(try TopicPattern(pattern)) }
         self = .patterns(compiled)
     }
 
-    /// What is wrong with an argument of a source, which is a pattern or a name; nil: nothing, as far as that is known.
+    /// Returns the problem with a source's argument, which is a pattern or a name, or nil if no problem is known.
     static func problem(with text: String, of call: KnownSettings) -> String? {
         switch call.options["pattern"] {
         case nil, .some(.some(.nil)), .some(.boolean(false)):
@@ -43,7 +43,7 @@ enum TopicSelection: Sendable {
         }
     }
 
-    /// Why no topic can have a name, as a predicate; nil: one can.
+    /// Returns the reason why a topic name is invalid, phrased as a predicate, or nil if it is valid.
     static func problem(withName name: String) -> String? {
         let isLegal = name.utf8.allSatisfy { byte in
             switch byte {
@@ -71,12 +71,12 @@ extension TopicSelection: CustomStringConvertible {
     }
 }
 
-/// A regular expression for names of topics.
+/// A regular expression for topic names.
 struct TopicPattern: Sendable {
     let text: String
     private let expression: RegularExpression
 
-    /// - Throws: It isn't a regular expression.
+    /// Compiles a pattern, and throws if it is not a valid regular expression.
     init(_ text: String) throws(ConnectorError) {
         self.text = text
         do {
@@ -87,9 +87,9 @@ struct TopicPattern: Sendable {
         }
     }
 
-    /// Whether the whole name matches; Kafka's own topics only match patterns that name their prefix.
+    /// Returns whether the whole name matches, and throws if the pattern backtracks excessively.
     ///
-    /// - Throws: The pattern backtracks without end.
+    /// Kafka's internal topics match only patterns that start with their prefix.
     func matches(_ name: String) throws(ConnectorError) -> Bool {
         if name.hasPrefix("__"), !self.text.hasPrefix("__") { return false }
         var matcher = RegularExpressionMatcher()

@@ -1,25 +1,28 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// The steps of deliveries under one identity, from the one that fences on.
+/// A session that delivers checkpoints under one transactional identity, starting with fencing.
 ///
 /// ## Order of calls
-/// `fence`, `readMarker`; then any number of times `begin`, `write`…, `flush`, `mark`, `commit`. After an error nothing but `abort`
-/// may follow.
+/// Call `fence` and `readMarker`, and then repeat `begin`, `write`…, `flush`, `mark`, `commit` any number of times.
+/// After an
+/// error, only `abort` may be called.
 struct DeliverySession: ~Copyable {
-    /// How long to wait for the coordinator, and for what is left of whoever is fenced to be cleared away.
+    /// The timeout for reaching the coordinator and for cleaning up the transactions of fenced producers.
     static let openPatience = Duration.seconds(60)
 
-    /// How long to wait when a transaction is given up; otherwise the next session's `fence` does it.
+    /// The timeout for aborting a transaction.
+    ///
+    /// If it expires, the next session's `fence` aborts the transaction.
     static let abortPatience = Duration.seconds(10)
 
-    /// The wait for room in the producer's queue, and between two tries.
+    /// The time to wait for space in the producer's queue, and between attempts.
     private static let retryMilliseconds: Int32 = 100
 
-    /// The same for one that nobody waits for any more.
+    /// The timeout for aborting a transaction after the delivery was interrupted.
     private static let interruptedPatience = Duration.seconds(1)
 
-    /// One call to the library waits this long at most where it can be taken up again, so that it can be interrupted.
+    /// The maximum time that one resumable library call blocks, so that it can be interrupted.
     private static let callMilliseconds: Int32 = 5_000
 
     private let topic: String
@@ -30,7 +33,7 @@ struct DeliverySession: ~Copyable {
     private let interruption: Interruption
     private let transactionPatience: Duration
 
-    /// Nil before the first transaction.
+    /// The deadline of the current transaction, or nil before the first one.
     private var transactionLimit: TimeLimit?
     private(set) var marker: Int64?
 
@@ -51,7 +54,7 @@ struct DeliverySession: ~Copyable {
                 required: ProducerProperties.delivery(identity.transactionalID, configuration)
             )
         )
-        // Only what is committed counts, whatever the program wants its own topics read with.
+        // Only a committed marker is valid, regardless of the isolation level that the program sets for its own topics.
         let markerReader = try Self.makeMarkerReader(identity, configuration, isolation: "read_committed")
         self.interruption = interruption
         self.transactionPatience = .milliseconds(ProducerProperties.transactionMilliseconds(configuration))
@@ -76,7 +79,7 @@ struct DeliverySession: ~Copyable {
         )
     }
 
-    /// Has the coordinator refuse all earlier sessions of this identity, and end what they left open.
+    /// Makes the coordinator reject all earlier sessions of this identity and end their open transactions.
     mutating func fence(within patience: Duration = openPatience) throws(ConnectorError) {
         let limit = TimeLimit(patience)
         try unsafe self.perform("take over the transactions of \(self.identity.transactionalID)", limit) {
@@ -85,7 +88,7 @@ struct DeliverySession: ~Copyable {
         }
     }
 
-    /// The checkpoint that was delivered last; nil: Kafka knows of none.
+    /// Returns the last checkpoint that was delivered, or nil if Kafka has no marker.
     mutating func readMarker() throws(ConnectorError) -> Int64? {
         let found = try self.fetchMarker(with: self.markerReader)
         (self.marker, self.markerWriter) = (found?.checkpoint, found?.writer ?? "")
@@ -124,7 +127,7 @@ struct DeliverySession: ~Copyable {
         }
     }
 
-    /// Waits where the producer's queue is full.
+    /// Writes records, waiting if the producer's queue is full.
     mutating func write(_ records: OutputBlock) throws(ConnectorError) {
         var index = 0
         while true {
@@ -141,9 +144,10 @@ struct DeliverySession: ~Copyable {
         }
     }
 
-    /// Waits until everything is acknowledged.
+    /// Waits until all records are acknowledged.
     ///
-    /// Committing does so too: apart, the brokers hold the whole checkpoint before its marker comes.
+    /// A commit also waits, but a separate flush ensures that the brokers hold the whole checkpoint before its marker
+    /// is sent.
     mutating func flush() throws(ConnectorError) {
         while self.producer.pendingCount > 0 { try self.waitForReports() }
     }
@@ -156,7 +160,7 @@ struct DeliverySession: ~Copyable {
         throw self.error(KafkaFailure(RD_KAFKA_RESP_ERR__TIMED_OUT), "write a checkpoint's records")
     }
 
-    /// Makes the marker a part of the transaction.
+    /// Adds the marker to the transaction.
     mutating func mark(_ checkpoint: Int64, by writer: String = "") throws(ConnectorError) {
         try self.send(marker: checkpoint, by: writer, "write the marker of checkpoint \(checkpoint)")
     }
@@ -167,7 +171,7 @@ struct DeliverySession: ~Copyable {
             preconditionFailure("a consumer knows its group")
         }
         defer { unsafe rd_kafka_consumer_group_metadata_destroy(group) }
-        // All the time that is left, in one call: behind it the library gives the transaction up.
+        // Use all the remaining time in one call, because the library abandons the transaction if this call times out.
         let limit = self.transactionLimit ?? TimeLimit(self.transactionPatience)
         try unsafe self.perform(attempt, limit, callMilliseconds: .max) { milliseconds in
             unsafe list.withPointer { list in
@@ -177,7 +181,7 @@ struct DeliverySession: ~Copyable {
         }
     }
 
-    /// Waits until everything is acknowledged and the transaction is committed.
+    /// Waits until all records are acknowledged and the transaction is committed.
     mutating func commit(_ checkpoint: Int64) throws(ConnectorError) {
         let limit = self.transactionLimit ?? TimeLimit(self.transactionPatience)
         try unsafe self.perform("commit checkpoint \(checkpoint)", limit) { milliseconds in
@@ -194,7 +198,7 @@ struct DeliverySession: ~Copyable {
         }
     }
 
-    /// Gives the transaction up, as far as the brokers can be reached, so that readers needn't wait for its time-out.
+    /// Aborts the transaction if the brokers are reachable, so that readers do not have to wait for its timeout.
     mutating func abort() {
         let patience = self.interruption.isRaised ? Self.interruptedPatience : Self.abortPatience
         let milliseconds = TimeLimit(patience).milliseconds()
@@ -211,7 +215,9 @@ struct DeliverySession: ~Copyable {
         return list
     }
 
-    /// Calls until it succeeds, fails for good, or the limit is over; what is interrupted is taken up again.
+    /// Repeats a call until it succeeds, fails permanently or reaches the deadline.
+    ///
+    /// A call that is cut short is resumed.
     private func perform(
         _ attempt: String,
         _ limit: TimeLimit,
@@ -234,7 +240,7 @@ struct DeliverySession: ~Copyable {
     private func checkReports() throws(ConnectorError) {
         let notices = self.producer.client.notices
         if let record = notices.undelivered {
-            // A record is dropped where the transaction can't be committed any more: whatever is asked next says why.
+            // A record is dropped if the transaction can no longer commit. The next request reports the cause.
             if notices.failure == nil, record.failure.kind == .dropped {
                 try self.send(marker: self.marker ?? 0, "write \(record.summary)")
             }
@@ -252,9 +258,9 @@ struct DeliverySession: ~Copyable {
 
     private func error(_ failure: KafkaFailure, _ attempt: String) -> ConnectorError {
         let notices = self.producer.client.notices
-        // That nobody answered says less than why nobody can be reached, and a purge less than what caused it.
+        // A timeout is less informative than the reason why no broker is reachable, and a purge less than its cause.
         let cause = notices.failure ?? (failure.kind == .unreachable ? notices.warning ?? failure : failure)
-        // Brokers shut out who is late as they do who was replaced.
+        // Brokers fence a producer whose transaction has timed out just as they fence one that was replaced.
         let isLate = cause.kind == .fenced && self.transactionLimit?.isOver == true
         return cause.error(
             "\(attempt) for topic \(self.topic)",

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import Synchronization
 
-/// Tells whoever delivers, from another thread, that nobody wants it any more.
+/// A flag with which another thread cancels a delivery.
 final class Interruption: Sendable {
     private let isRaisedFlag = Atomic(false)
 

@@ -1,10 +1,10 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Delivers checkpoints in transactions, each of which also moves the marker.
+/// Delivers checkpoints in transactions, each of which also advances the marker.
 ///
-/// The marker is an offset that a consumer group has committed for partition 0 of the topic: the number of the checkpoint.
-/// Kafka makes it visible with the records or not at all.
+/// The marker is the checkpoint number, stored as a consumer group's committed offset for partition 0 of the topic.
+/// Kafka commits it atomically with the records.
 ///
 /// A delivery that has lost its transactional ID to another run never takes it back.
 ///
@@ -109,6 +109,8 @@ final class KafkaDelivery: StreamDelivery {
         }
     }
 
+    /// Aborts and discards the session after an error.
+    ///
     /// The next session learns from the marker whether anything was committed.
     private func endSession(after error: ConnectorError, isFromKafka: Bool = true) -> ConnectorError {
         self.session?.abort()

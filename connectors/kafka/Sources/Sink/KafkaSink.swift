@@ -1,6 +1,6 @@
 public import ConnectorKit
 
-/// Writes to a topic: each record once or more, or whole checkpoints exactly once.
+/// A sink that writes to a topic, either each record at least once or whole checkpoints exactly once.
 public struct KafkaSink: Sink, ExactlyOnceSink {
     let topic: String
     public let wantsExactlyOnce: Bool?
@@ -10,7 +10,9 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 
     public var recordForm: OutputForm { .messages }
 
-    /// A topic that isn't there is made where the brokers do so for whoever writes to it.
+    /// Checks that the topic exists.
+    ///
+    /// A missing topic is created if the brokers create topics automatically.
     public func prepareStream() throws(ConnectorError) {
         _ = try TopicDirectory(self.configuration, createsTopics: true).partitions(of: self.topic)
     }

@@ -1,12 +1,12 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Writes the records of one subtask, each once or more.
+/// Writes the records of one subtask at least once.
 ///
-/// Where the producer ends for good, as librdkafka's may when a broker starts again at the wrong moment, another one takes its place
-/// and writes what wasn't acknowledged.
+/// If the producer fails fatally, which can happen in librdkafka when a broker restarts at the wrong moment, a new
+/// producer replaces it and resends the unacknowledged records.
 final class KafkaWriter: StreamWriter {
-    /// Producers that may end in a row without anything having been delivered in between.
+    /// The maximum number of consecutive producer failures without a successful delivery in between.
     private static let replacementLimit = 5
 
     private let topic: String
@@ -15,7 +15,9 @@ final class KafkaWriter: StreamWriter {
     private var producer: TopicProducer?
     private var notices: ClientNotices
 
-    /// What a producer gave back, from the first record on that isn't accepted again.
+    /// The records that a failed producer returned.
+    ///
+    /// The first `resentCount` of them have been accepted again.
     private var returned = OutputBlock()
     private var resentCount = 0
     private var replacementCount = 0
@@ -51,7 +53,7 @@ final class KafkaWriter: StreamWriter {
         )
     }
 
-    /// The `rd_kafka_t` that writes at present.
+    /// The `rd_kafka_t` of the current producer.
     var handle: OpaquePointer? { unsafe self.producer?.client.handle }
 
     var warning: String? {
@@ -75,16 +77,16 @@ final class KafkaWriter: StreamWriter {
         self.producer = nil
     }
 
-    /// Hands over what there is room for.
+    /// Passes as many records to the producer as fit in its queue.
     private func accept(_ records: OutputBlock, from index: inout Int) throws(ConnectorError) {
         guard case .refused(let record) = self.producer?.accept(records, from: &index) else { return }
-        // One that has ended takes nothing; whoever comes next finds another in its place.
+        // A producer that has failed fatally refuses everything, and the next call replaces it.
         if self.producer?.fatalFailure == nil { throw self.error(record.failure, record) }
     }
 
-    /// Receives reports, and writes again what came back.
+    /// Processes delivery reports and resends returned records.
     ///
-    /// - Returns: Whether all of that is on its way.
+    /// Returns whether the producer has accepted all of them.
     private func serve() throws(ConnectorError) -> Bool {
         self.producer?.client.serve()
         if self.notices.undelivered != nil || self.notices.failure != nil { try self.replaceProducer() }
@@ -96,14 +98,17 @@ final class KafkaWriter: StreamWriter {
         return true
     }
 
-    /// - Throws: The producer hasn't ended, but can't deliver a record; or another one would fare no better.
+    /// Replaces a producer that has failed fatally.
+    ///
+    /// Throws if a working producer cannot deliver a record, or if a new producer would fail too.
     private func replaceProducer() throws(ConnectorError) {
         let undelivered = self.notices.undelivered
         guard let failure = self.producer?.fatalFailure else {
             guard let undelivered else { return }
             throw self.error(undelivered.failure, undelivered)
         }
-        // Nobody can shut out a producer without a name: the brokers have forgotten it.
+        // A producer without a transactional ID cannot be fenced, so this error means that the brokers have forgotten
+        // it.
         let isPassing = failure.kind.retry != .never || failure.kind == .fenced
         guard isPassing, self.replacementCount < Self.replacementLimit, self.producer?.giveUp() == true else {
             throw self.error(failure, undelivered)

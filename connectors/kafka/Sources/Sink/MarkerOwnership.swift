@@ -8,10 +8,10 @@ struct DeliveryMarker: Hashable, Sendable {
 
 /// Detects from the marker that another run has taken over a transactional ID.
 ///
-/// A broker tells a producer that it was fenced, but a producer that failed for another reason never learns it. Its
-/// replacement would fence the other run in turn, and deliver the same input again.
+/// A broker notifies a producer that it was fenced, but a producer that failed for another reason never learns of it.
+/// Its replacement would fence the other run in turn, and deliver the same input again.
 struct MarkerOwnership: Sendable {
-    /// Identifies this run in the markers that it commits.
+    /// The identifier of this run in the markers that it commits.
     let writer: String
     private var hasRead = false
     private var known: DeliveryMarker?
@@ -24,7 +24,7 @@ struct MarkerOwnership: Sendable {
     /// Whether this run has owned the transactional ID before.
     var isReopening: Bool { self.hasRead }
 
-    /// Whether no other run has committed a marker since this run first read it.
+    /// Returns whether no other run has committed a marker since this run first read it.
     func accepts(_ found: DeliveryMarker?) -> Bool {
         // The delivery reports a marker that has expired or is too old.
         guard self.hasRead, let found, found != self.known, found.writer != self.writer else { return true }

@@ -1,27 +1,29 @@
-/// Properties that producers get from Weir.
+/// The librdkafka properties that Weir sets for producers.
 enum ProducerProperties {
-    /// How long a transaction may be open: a delivery's limit, and how long the readers of a topic may have to wait for
-    /// the one of a run that is dead.
+    /// The default transaction timeout.
+    ///
+    /// It limits a delivery, and also how long readers of a topic may wait for the transaction of a dead run.
     private static let transactionMilliseconds = 300_000
 
-    /// How long a request of a transaction waits for its answer before it is sent again, to whoever leads by then.
+    /// The time that a transactional request waits for a response before it is resent to the current leader.
     ///
-    /// librdkafka would wait as long as the transaction may be open.
+    /// By default, librdkafka would wait for the whole transaction timeout.
     private static let requestMilliseconds = 30_000
 
-    /// What may not last longer than a transaction.
+    /// The timeouts that must not exceed the transaction timeout.
     private static let limitedProperties = ["message.timeout.ms", "delivery.timeout.ms", "socket.timeout.ms"]
 
-    /// May be set to something else.
+    /// The default properties, which users may override.
     static let preset = [
         "client.id": "weir",
         "linger.ms": "5",
-        // As Java's client does, so that records with one key stay together whoever wrote them.
+        // Match the Java client, so that records with the same key go to the same partition regardless of the producer.
         "partitioner": "murmur2_random",
         "queue.buffering.max.kbytes": "65536",
     ]
 
-    /// Of a producer that writes each record once or more, in order: a retry of its own doubles nothing.
+    /// The required properties of an at-least-once producer, which keeps records in order and whose own retries create
+    /// no duplicates.
     static let writer = ["enable.idempotence": "true"]
 
     static let deliveryPreset = Self.preset.merging(
@@ -29,7 +31,7 @@ enum ProducerProperties {
         uniquingKeysWith: { $1 }
     )
 
-    /// Of a producer that writes in transactions.
+    /// Returns the required properties of a transactional producer.
     static func delivery(_ transactionalID: String, _ configuration: KafkaConfiguration) -> [String: String] {
         var required = ["enable.idempotence": "true", "transactional.id": transactionalID]
         let limit = self.transactionMilliseconds(configuration)
@@ -41,7 +43,7 @@ enum ProducerProperties {
         return required
     }
 
-    /// How long a transaction may be open.
+    /// Returns the transaction timeout.
     static func transactionMilliseconds(_ configuration: KafkaConfiguration) -> Int {
         configuration.value(of: "transaction.timeout.ms").flatMap { Int($0) } ?? self.transactionMilliseconds
     }

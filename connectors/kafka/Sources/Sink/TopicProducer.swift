@@ -2,30 +2,34 @@ internal import CRdkafka
 internal import ConnectorKit
 private import Glibc
 
-/// Hands records to the producer of one topic, which copies them into its queue and sends them by itself.
+/// The producer for one topic, which copies records into its queue and sends them in the background.
 @safe
 struct TopicProducer: ~Copyable {
     enum Acceptance: Hashable {
         case accepted
-        /// Nothing was taken; there is room once records are reported.
+        /// The queue is full and the record was not accepted.
+        ///
+        /// Space becomes available as delivery reports arrive.
         case full
         case refused(UndeliveredRecord)
     }
 
-    /// The last argument is the list of headers, and is left out for a record that has none.
+    /// The number of arguments of a produce call.
+    ///
+    /// The last one is the list of headers, which is omitted for a record without any.
     private static let argumentCount = 7
 
-    /// How long the library may take to report what it drops.
+    /// The time that the library may take to report purged records.
     private static let purgePatience = Duration.seconds(5)
     private static let purgeMilliseconds: Int32 = 50
 
     let client: KafkaClient
     private let topic: OpaquePointer
 
-    /// What a call to the library consists of, the same memory for each record.
+    /// The arguments of a produce call, reused for every record.
     private let arguments: UnsafeMutablePointer<rd_kafka_vu_t>
 
-    /// Records that were accepted.
+    /// The number of records accepted.
     private(set) var acceptedCount = 0
 
     init(
@@ -61,7 +65,7 @@ struct TopicProducer: ~Copyable {
     }
 
     deinit {
-        // What is still queued would keep the library from ending.
+        // Queued records would block the library's shutdown.
         _ = unsafe rd_kafka_purge(self.client.handle, Self.everything)
         unsafe rd_kafka_topic_destroy(self.topic)
         unsafe self.arguments.deallocate()
@@ -69,13 +73,13 @@ struct TopicProducer: ~Copyable {
 
     private static let everything = RD_KAFKA_PURGE_F_QUEUE | RD_KAFKA_PURGE_F_INFLIGHT | RD_KAFKA_PURGE_F_NON_BLOCKING
 
-    /// Records that were accepted and not yet reported.
+    /// The number of accepted records that have no delivery report yet.
     var pendingCount: Int { self.acceptedCount - self.client.notices.reportCount }
 
-    /// What ended the producer for good; nil: nothing did.
+    /// The fatal error of the producer, or nil if there is none.
     var fatalFailure: KafkaFailure? {
         if let failure = self.client.notices.failure { return failure }
-        // Reports of records may come before that of their cause.
+        // Delivery reports may arrive before the report of the error that caused them.
         var code = RD_KAFKA_RESP_ERR_NO_ERROR
         let detail = unsafe NativeText.make(capacity: 512) { buffer, count in
             unsafe code = rd_kafka_fatal_error(self.client.handle, buffer, count)
@@ -83,9 +87,9 @@ struct TopicProducer: ~Copyable {
         return code == RD_KAFKA_RESP_ERR_NO_ERROR ? nil : KafkaFailure(code, detail: detail)
     }
 
-    /// Has everything that isn't acknowledged reported as undelivered.
+    /// Purges all unacknowledged records, so that they are reported as undelivered.
     ///
-    /// - Returns: Whether it was in time.
+    /// Returns whether all reports arrived in time.
     mutating func giveUp() -> Bool {
         _ = unsafe rd_kafka_purge(self.client.handle, Self.everything)
         let limit = TimeLimit(Self.purgePatience)
@@ -93,10 +97,10 @@ struct TopicProducer: ~Copyable {
         return self.pendingCount == 0
     }
 
-    /// Takes one record.
+    /// Accepts one record, taking ownership of `headers`.
     ///
-    /// A time that is nil, before 1970, which Kafka can't keep, or behind `now`, which it refuses, becomes that of the call.
-    /// The call takes ownership of `headers`.
+    /// The current time replaces a timestamp that is nil, before 1970 (which Kafka cannot store) or after `now` (which
+    /// Kafka refuses).
     mutating func accept(
         key: UnsafeRawBufferPointer?,
         value: UnsafeRawBufferPointer?,
@@ -108,7 +112,7 @@ struct TopicProducer: ~Copyable {
         unsafe Self.fill(&self.arguments[2], key)
         unsafe Self.fill(&self.arguments[3], value)
         unsafe self.arguments[4].u.i64 = time < 0 || time > now ? 0 : time
-        // Its number, by which records that come back find their order.
+        // The sequence number restores the order of returned records.
         unsafe self.arguments[5].u.ptr = UnsafeMutableRawPointer(bitPattern: self.acceptedCount + 1)
         unsafe self.arguments[6].u.headers = headers
         let count = unsafe headers == nil ? Self.argumentCount - 1 : Self.argumentCount
@@ -118,13 +122,14 @@ struct TopicProducer: ~Copyable {
             return .accepted
         }
         if let headers = unsafe headers { unsafe rd_kafka_headers_destroy(headers) }
-        // One that doesn't fit into an empty queue never will.
+        // A record that does not fit in an empty queue never will.
         if failure.code == RD_KAFKA_RESP_ERR__QUEUE_FULL.rawValue, self.pendingCount > 0 { return .full }
         let byteCount = unsafe (key?.count ?? 0) + (value?.count ?? 0)
         return .refused(unsafe UndeliveredRecord(failure, key: key, byteCount: byteCount))
     }
 
-    /// Takes records from a block, from one on; `index` becomes that of the first that wasn't taken.
+    /// Accepts the records of a block starting at `index`, and advances `index` to the first record that was not
+    /// accepted.
     mutating func accept(_ records: OutputBlock, from index: inout Int) -> Acceptance {
         let now = Self.now
         while index < records.count {
@@ -138,7 +143,7 @@ struct TopicProducer: ~Copyable {
         return .accepted
     }
 
-    /// Milliseconds since 1970.
+    /// The current time in milliseconds since 1970.
     private static var now: Int64 {
         var time = timespec()
         _ = unsafe clock_gettime(CLOCK_REALTIME, &time)
@@ -151,7 +156,7 @@ struct TopicProducer: ~Copyable {
             unsafe argument.u.mem.size = 0
             return
         }
-        // No address would mean no value at all; of an empty one it is never read.
+        // A null address would mean a missing value. The address of an empty value is never read.
         let address = unsafe bytes.baseAddress ?? UnsafeRawPointer(bitPattern: 1)
         unsafe argument.u.mem.ptr = unsafe UnsafeMutableRawPointer(mutating: address)
         unsafe argument.u.mem.size = bytes.count

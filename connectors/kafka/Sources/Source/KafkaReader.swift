@@ -2,22 +2,22 @@ internal import CRdkafka
 internal import ConnectorKit
 internal import CoreTypes
 
-/// Reads partitions through one consumer, which is told what to read and joins no group.
+/// Reads partitions through one consumer, which is assigned its partitions explicitly and joins no group.
 ///
-/// Messages are handed over where librdkafka keeps them.
+/// Messages point into librdkafka's memory and are not copied.
 @safe
 final class KafkaReader: StreamReader {
-    /// A partition as messages name it.
+    /// A partition as librdkafka's messages identify it.
     private struct Place: Hashable {
-        /// The address of the library's topic, which stays while one of its partitions is read.
+        /// The address of the library's topic object, which is stable while one of its partitions is read.
         let topic: UInt
         let partition: Int32
     }
 
-    /// How often a poll asks for more where what came were not all messages.
+    /// The maximum number of batches that one poll fetches if some entries are not messages.
     private static let roundLimit = 8
 
-    /// How long the library may take to move to another position, and how often it is asked to.
+    /// The timeout of a seek, and the maximum number of attempts.
     private static let seekMilliseconds: Int32 = 1_000
     private static let seekLimit = 4
 
@@ -31,16 +31,16 @@ final class KafkaReader: StreamReader {
     /// The splits that were repositioned after the current batch was received; the rest of that batch is ignored for them.
     private var staleSplits: Set<Int> = []
 
-    /// How many disturbances the client had told of when logs were last doubted.
+    /// The client's disturbance count when the logs were last marked for verification.
     private var disturbanceCount = 0
 
-    /// Since when a log is shorter than what was read of it.
+    /// The deadline for a log that is shorter than the position already read to catch up.
     private var shortness: TimeLimit?
     private var numbers: [TopicPartition: Int] = [:]
     private var places: [Place: Int] = [:]
     private var lastPlace: (place: Place, number: Int)?
 
-    /// What the last poll handed over; the library frees them one by one.
+    /// The messages of the last poll, which must be freed individually.
     private var messages: UnsafeMutableBufferPointer<UnsafeMutablePointer<rd_kafka_message_t>?>
     private var messageCount = 0
 
@@ -68,7 +68,7 @@ final class KafkaReader: StreamReader {
 
     var warning: String? {
         guard let warning = self.notices.warning else { return nil }
-        // Without a group nobody misses what the group may not do.
+        // Group permissions are irrelevant if no group is configured.
         if warning.kind == .groupNotAuthorized, self.configuration.group == nil { return nil }
         return "\(self.configuration): \(self.configuration.redacted(warning.reason))"
     }
@@ -103,8 +103,8 @@ final class KafkaReader: StreamReader {
             self.pausedSplits.insert(split)
         } else {
             self.pausedSplits.remove(split)
-            // While it waited nobody looked at its log. And some versions would go on one record too far where a partition was paused
-            // at its end.
+            // The log may have changed during the pause. Also, some library versions skip a record when resuming a
+            // partition that was paused at its end.
             _ = self.splits[split].doubt()
             _ = self.seek(split)
         }
@@ -149,7 +149,7 @@ final class KafkaReader: StreamReader {
     func endPosition(of split: Int) -> Int64? {
         guard let handle = unsafe self.client?.handle else { return nil }
         let split = self.splits[split]
-        // What lies behind are marks of transactions, records that were compacted away, and those that aren't committed yet.
+        // Any later offsets are transaction markers, compacted records, or uncommitted records.
         if split.isAtEnd { return split.next }
         var low: Int64 = 0
         var high: Int64 = 0
@@ -180,11 +180,12 @@ final class KafkaReader: StreamReader {
         self.client = nil
     }
 
-    // MARK: - Doubt
+    // MARK: - Log verification
 
-    /// Has all logs show their last record where brokers or topics were gone in the meantime: they may be others.
+    /// Starts verifying the last record read of every log if a broker or topic was unavailable, because the logs may
+    /// have been replaced.
     ///
-    /// - Returns: The splits of which nothing counts that was received with that news.
+    /// Returns the splits whose messages in the current batch must be ignored.
     private func doubtLogs() -> Set<Int> {
         let count = self.notices.disturbanceCount
         guard count != self.disturbanceCount else { return [] }
@@ -193,12 +194,12 @@ final class KafkaReader: StreamReader {
         return Set(doubted.filter { self.seek($0) })
     }
 
-    /// Reads a partition from its start again; waits for a thread of the library, not for a broker.
+    /// Seeks a partition to its `start` position, waiting for a library thread but not for a broker.
     ///
-    /// - Returns: Whether it does; otherwise reading goes on where it was, or begins where it was to.
+    /// Returns whether the seek succeeded; if not, reading continues from its current or originally assigned position.
     private func seek(_ number: Int) -> Bool {
         guard let handle = unsafe self.client?.handle else { return false }
-        // Old versions say now and then that they had no time, having hardly waited.
+        // Old library versions occasionally report a timeout almost immediately.
         for _ in 0..<Self.seekLimit {
             var list = TopicPartitionList(capacity: 1)
             list.append(self.splits[number].partition, offset: Self.offset(self.splits[number].start))
@@ -211,7 +212,7 @@ final class KafkaReader: StreamReader {
         return false
     }
 
-    /// Begins a partition anew whose reading the library has ended.
+    /// Reassigns a partition that the library has stopped reading.
     private func restart(_ number: Int) throws(ConnectorError) {
         guard let handle = unsafe self.client?.handle else { return }
         let partition = self.splits[number].partition
@@ -225,7 +226,7 @@ final class KafkaReader: StreamReader {
             throw failure.error("begin to read \(partition.name)", self.configuration)
         }
         self.staleSplits.insert(number)
-        // The library may have another address for the topic from now on.
+        // The library may now use a different address for the topic.
         self.places = [:]
         self.lastPlace = nil
     }
@@ -291,7 +292,7 @@ final class KafkaReader: StreamReader {
     static func time(of message: UnsafePointer<rd_kafka_message_t>) -> Int64? {
         var type = RD_KAFKA_TIMESTAMP_NOT_AVAILABLE
         let time = unsafe rd_kafka_message_timestamp(message, &type)
-        // Records of old formats have a type and no time.
+        // Records in old formats have a timestamp type but no timestamp.
         return type == RD_KAFKA_TIMESTAMP_NOT_AVAILABLE || time < 0 ? nil : time
     }
 
@@ -301,7 +302,7 @@ final class KafkaReader: StreamReader {
         guard unsafe rd_kafka_message_headers(message, &headers) == RD_KAFKA_RESP_ERR_NO_ERROR else { return nil }
         var value: UnsafeRawPointer?
         var count = 0
-        // The library wants a name that ends with a zero byte.
+        // The library needs a NUL-terminated name.
         let code = unsafe withUnsafeTemporaryAllocation(of: CChar.self, capacity: name.count + 1) { text in
             for index in 0..<name.count { unsafe text[index] = CChar(bitPattern: name[index]) }
             unsafe text[name.count] = 0
@@ -311,7 +312,7 @@ final class KafkaReader: StreamReader {
         return unsafe UnsafeRawBufferPointer(start: start, count: count)
     }
 
-    /// What came in a message's stead: the end of a partition, or an error.
+    /// Handles an event that arrived instead of a message: the end of a partition, or an error.
     private func takeEvent(
         _ message: UnsafeMutablePointer<rd_kafka_message_t>,
         of number: Int?

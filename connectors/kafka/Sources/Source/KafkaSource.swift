@@ -1,15 +1,17 @@
 public import ConnectorKit
 
-/// Reads topics; each partition is a split called `topic/partition`, its offsets are the positions.
+/// A source that reads topics.
+///
+/// Each partition is a split named `topic/partition`, whose positions are its offsets.
 public struct KafkaSource: Source, StreamSource {
     let topics: TopicSelection
     let start: StartPosition
     let configuration: KafkaConfiguration
 
-    /// What the readers of this process tell its witness.
+    /// The landmarks that the readers of this process share with its witness.
     private let landmarks = LogLandmarks()
 
-    /// Hears what it waits for.
+    /// The callback that receives a description of what the source is waiting for.
     private(set) var tell: @Sendable (String) -> Void = { _ in }
 
     init(topics: TopicSelection, start: StartPosition, configuration: KafkaConfiguration) {
@@ -30,8 +32,10 @@ public struct KafkaSource: Source, StreamSource {
         try self.discoverSplits(from: self.start)
     }
 
-    /// A partition that was added, or a topic that begins to match, is read from its beginning: between its making and
-    /// its discovery records may have been written.
+    /// Returns the splits with their earliest positions.
+    ///
+    /// A new partition or newly matching topic is read from its start, because records may have been written between
+    /// its creation and its discovery.
     public func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] {
         try self.discoverSplits(from: .earliest)
     }
@@ -110,7 +114,7 @@ public struct KafkaSource: Source, StreamSource {
             let firsts = try directory.firstPositions(of: partitions)
             return zip(try directory.committedPositions(of: partitions), firsts).map { $0 ?? $1 }
         case .time(let time):
-            // Asked first: a record that comes between two questions is one that comes after the answer.
+            // Query the end offsets first, so that a record that arrives between the two queries is not skipped.
             let ends = try directory.endPositions(of: partitions)
             return zip(try directory.positions(of: partitions, at: time), ends).map { $0 ?? $1 }
         }

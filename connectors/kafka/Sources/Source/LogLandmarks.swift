@@ -1,11 +1,11 @@
 internal import ConnectorKit
 internal import Synchronization
 
-/// The first record that this process has read of each topic: by it a log is known before there is a checkpoint to go by.
+/// The first record that this process has read from each topic, which identifies a log until there is a checkpoint.
 final class LogLandmarks: Sendable {
     private let splits = Mutex<[String: StreamSplit]>([:])
 
-    /// By topic; each stands as one that was read up to that record.
+    /// The landmarks by topic, each represented as a split that was read up to that record.
     var all: [String: StreamSplit] { self.splits.withLock { $0 } }
 
     func note(_ partition: TopicPartition, _ message: StreamMessage) {

@@ -1,20 +1,20 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// Sees whether logs still have the last record that was read of them, while a reader goes on elsewhere.
+/// Verifies, independently of the reader, that logs still contain the last record that was read from them.
 ///
-/// A reader that hears nothing of it goes on in a topic that was deleted, made anew and filled. Positions, ends and epochs look alike
-/// there; the record before a position doesn't. Of each topic one partition is asked for, that with the newest record, which is kept
-/// longest: a topic is made anew as a whole.
+/// A reader that is not notified would continue in a topic that was deleted, recreated and refilled. Offsets, log ends
+/// and epochs look the same there, but the record before a position does not. A topic is recreated as a whole, so only
+/// one partition per topic is checked: the one with the newest record, which is retained longest.
 final class LogWitness: StreamWitness {
-    /// How long brokers may take to answer, and a call of the library.
+    /// The time that brokers may take to respond, and the timeout of one library call.
     private static let patience = Duration.seconds(2)
     private static let pauseMilliseconds: Int32 = 50
 
     private let configuration: KafkaConfiguration
     private let landmarks: LogLandmarks
 
-    /// Made when it is first needed, and kept: a login takes longer than a look.
+    /// The client, which is created on first use and then kept, because logging in takes longer than a check.
     private var client: KafkaClient?
 
     init(_ configuration: KafkaConfiguration, _ landmarks: LogLandmarks) {
@@ -53,7 +53,7 @@ final class LogWitness: StreamWitness {
         self.client = nil
     }
 
-    /// The split of each topic whose last record is the newest.
+    /// Returns, for each topic, the split whose last record is the newest.
     private static func newest(_ splits: [StreamSplit]) -> [String: StreamSplit] {
         var newest: [String: StreamSplit] = [:]
         for split in splits where split.position > 0 {
@@ -65,7 +65,7 @@ final class LogWitness: StreamWitness {
 
     // MARK: - Reading
 
-    /// What a log has at a place.
+    /// The content of a log at a position.
     private struct Event {
         enum Kind {
             case record(time: Int64?)
@@ -86,7 +86,9 @@ final class LogWitness: StreamWitness {
         }
     }
 
-    /// - Returns: Whether there is a client; why there is none the readers will say.
+    /// Creates the client if necessary, and returns whether there is one.
+    ///
+    /// The readers report the cause of any failure.
     private func connect() -> Bool {
         guard self.client == nil else { return true }
         let properties = self.configuration.properties(
@@ -106,7 +108,7 @@ final class LogWitness: StreamWitness {
         return unsafe KafkaFailure(consuming: error) == nil
     }
 
-    /// What comes within a moment; nil: nothing that says something of a log.
+    /// Waits briefly for the next event, and returns nil if nothing relevant to a log arrives.
     private func nextEvent() -> Event? {
         guard let queue = unsafe self.client?.queue,
             let message = unsafe rd_kafka_consume_queue(queue, Self.pauseMilliseconds)

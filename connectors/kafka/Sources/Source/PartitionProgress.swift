@@ -1,57 +1,60 @@
 internal import ConnectorKit
 internal import CoreTypes
 
-/// How far a partition was read, and whether its log is still the one that was read: a value that is told what comes.
+/// A state machine that tracks how far a partition has been read and whether its log is still the same log.
 ///
-/// A position names no log. Where a topic was deleted and made anew, or a new leader lacks its end, other records lie before the
-/// position, and nothing would say that they were never read. So whenever a log is in doubt, reading begins one record earlier:
-/// the last one that was read must be there with the time that it had.
+/// An offset does not identify a log. If a topic was deleted and recreated, or a new leader lacks the end of the log,
+/// different records precede the offset and would silently be skipped. Whenever a log is in doubt, reading therefore
+/// starts one record earlier, and the last record read must still be there with the same timestamp.
 ///
 /// Source: docs/decisions/0048-a-log-is-known-by-its-last-record.md
 struct PartitionProgress {
-    /// What is to be done about what came.
+    /// The action to take for a received record or event.
     enum Outcome: Hashable {
-        /// It is the next message.
+        /// Deliver the record, which is the next message.
         case take
-        /// It is the first one of all.
+        /// Deliver the record, which is the first one received.
         case takeFirst
-        /// It was read before, or says nothing.
+        /// Ignore the input, which is a duplicate or carries no information.
         case skip
-        /// Read from ``start`` again.
+        /// Restart reading from ``start``.
         case restart
-        /// The log isn't the one that was read.
+        /// The log is not the one that was read before.
         case foreign
     }
 
-    /// What the log has to show before anything else of it is read.
+    /// The evidence that the log must provide before reading continues.
     private enum Proof: Hashable {
         case none
-        /// The last record that was read.
+        /// The log must contain the last record that was read.
         case record
-        /// That it begins behind that record, which it doesn't have.
+        /// The log lacks that record, so it must start after it.
         case beginning
     }
 
-    /// How long a log may be shorter than what was read of it: a new leader learns its end from those that follow it.
+    /// The time for which a log may be shorter than the position already read, because a new leader learns its end
+    /// offset from its followers.
     static let shortnessPatience = Duration.seconds(10)
 
     let partition: TopicPartition
 
-    /// The position of the next message: behind the last one, and at first where reading began.
+    /// The position of the next message, which is initially the start position.
     private(set) var next: Int64
 
-    /// Whether there is nothing more to read for now.
+    /// Whether there is currently nothing more to read.
     private(set) var isAtEnd = false
     private(set) var advance = SplitAdvance.unanswered
 
-    /// The time of the record before ``next``; nil: none is known.
+    /// The timestamp of the record before ``next``, or nil if it is unknown.
     private var recordTime: Int64?
     private var proof = Proof.none
 
-    /// Whether the log ends before the position, as a new leader may think for a moment.
+    /// Whether the log ends before the position, as a new leader may briefly report.
     private(set) var isShort = false
 
-    /// Of a partition whose last record that was read has a time, the log is in doubt.
+    /// Creates the progress of a partition.
+    ///
+    /// If the timestamp of the last record read is known, the log starts out in doubt.
     init(_ partition: TopicPartition, next: Int64, recordTime: Int64?) {
         self.partition = partition
         self.next = next
@@ -59,7 +62,7 @@ struct PartitionProgress {
         _ = self.doubt()
     }
 
-    /// Where to read from; nil: from the first record that there is.
+    /// The position to read from, or nil for the first available record.
     var start: Int64? {
         switch self.proof {
         case .none: self.next
@@ -68,10 +71,10 @@ struct PartitionProgress {
         }
     }
 
-    /// Whether the log has yet to show that it is the one that was read.
+    /// Whether the log has not yet been verified to be the one that was read.
     var isInDoubt: Bool { self.proof != .none }
 
-    /// That it isn't.
+    /// The error for a log that is not the one that was read.
     var foreignLog: ConnectorError {
         let message =
             "can't read \(self.partition.name) at position \(self.next): the record before it isn't the one that was read last, so the "
@@ -79,16 +82,16 @@ struct PartitionProgress {
         return ConnectorError(.external, retry: .never, message)
     }
 
-    /// Something happened behind which the log may be another one.
+    /// Marks the log as in doubt after an event that may have replaced it.
     ///
-    /// - Returns: Whether it must be read from ``start`` again.
+    /// Returns whether reading must restart from ``start``.
     mutating func doubt() -> Bool {
         guard self.proof == .none, self.recordTime != nil, self.next > 0 else { return false }
         self.proof = .record
         return true
     }
 
-    /// Takes back a doubt: reading goes on where it was.
+    /// Cancels the verification, so that reading continues from the current position.
     mutating func trust() { self.proof = .none }
 
     mutating func take(position: Int64, time: Int64?) -> Outcome {
@@ -99,10 +102,10 @@ struct PartitionProgress {
             self.proof = .none
             self.isShort = false
             if position == self.next - 1 { return time == self.recordTime ? .skip : .foreign }
-        // The log no longer has that record, as after a compaction: nothing can be told.
+        // The log no longer has that record, for example after compaction, so it cannot be verified.
         case .beginning: return self.begin(at: position)
         }
-        // What was fetched before a pause may come once more.
+        // Records that were fetched before a pause may be delivered again.
         guard position >= self.next else { return .skip }
         self.next = position + 1
         self.recordTime = time
@@ -112,7 +115,7 @@ struct PartitionProgress {
         return .takeFirst
     }
 
-    /// The log has nothing more at a position.
+    /// Handles the end of the log at a position.
     mutating func reachEnd(at position: Int64) -> Outcome {
         if self.proof == .beginning { return self.begin(at: position) }
         if self.proof == .record, position < self.next {
@@ -125,18 +128,18 @@ struct PartitionProgress {
         return .skip
     }
 
-    /// The log doesn't reach to where it was to be read from.
+    /// Handles an offset that is out of range.
     ///
-    /// - Returns: `foreign`, or `restart` where that may have been the record that was to be shown.
+    /// Returns `restart` if the offset may have been that of the record to verify, and `foreign` otherwise.
     mutating func fallOut() -> Outcome {
         guard self.proof == .record else { return .foreign }
         self.proof = .beginning
         return .restart
     }
 
-    /// The log doesn't have the last record that was read, and this is what it begins with.
+    /// Handles the first position of a log that lacks the last record read.
     private mutating func begin(at position: Int64) -> Outcome {
-        // It has earlier ones: it ends before what was read.
+        // The log has earlier records, so it ends before the position already read.
         guard position >= self.next else { return .foreign }
         self.proof = .none
         return .restart

@@ -2,51 +2,51 @@ internal import ConnectorKit
 internal import CoreTypes
 internal import Engine
 
-/// What a reading subtask reads: blocks of files, or messages of a stream.
+/// The input of a source subtask: blocks of files or messages of a stream.
 ///
 /// Isolation: one worker thread.
 protocol StreamInput: AnyObject {
-    /// Takes splits on, which the stage gets to know.
+    /// Adds splits to this input and registers them with the stage.
     func add(_ splits: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError)
 
-    /// The least of the largest times seen in its splits that aren't read to their end: how far behind it is; nil where there
-    /// is no such split.
+    /// Returns the largest timestamp seen in the slowest unfinished split, or nil if there is no such split.
     func latest(_ clock: WatermarkTracker) -> Int64?
 
-    /// Hands the next block to the stage.
+    /// Passes the next block to the stage.
     func poll(_ stage: inout StreamMapStage) throws(EngineError) -> InputPoll
 
-    /// The stage is done with the block.
+    /// Records that the stage has finished the current block.
     func endBlock(_ stage: inout StreamMapStage)
 
-    /// Bytes read since this was last asked.
+    /// Returns the number of bytes read since the previous call.
     func takeBytes() -> Int64
 
-    /// Looks for splits that have nothing to say.
+    /// Marks splits as idle if they have had no records for `idleAfter` milliseconds.
     func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64)
 
-    /// Lets splits wait that are more than the limit ahead of the least time of all, and others go on.
+    /// Pauses the splits that are more than `limit` ahead of `least`, the minimum event time of all splits, and resumes
+    /// the others.
     func align(_ stage: borrowing StreamMapStage, least: Int64, limit: Int64) throws(EngineError)
 
-    /// How many splits wait so.
+    /// The number of splits that are paused for alignment.
     var heldCount: Int { get }
 
-    /// Records that are there and weren't read yet; nil where that isn't known.
+    /// The number of available records that have not been read yet, or nil if it is unknown.
     var lagRecords: Int64? { get }
 
-    /// Those that are read to their end and have had nothing for a while.
+    /// The splits that are read to their end and have had no records for a while.
     var silent: SilentSplits { get }
 
-    /// How far each of its splits has come.
+    /// A summary of how far the splits have advanced.
     var advances: SplitAdvances { get }
 
-    /// How far its splits have come, which may be in the middle of the block that the stage has.
+    /// Returns the position of each split, which may be in the middle of the stage's current block.
     func progress(_ stage: borrowing StreamMapStage) -> [SplitProgress]
 
-    /// Tells those who watch the source how far a complete checkpoint has come.
+    /// Reports the positions of a completed checkpoint to the source, for external monitoring.
     func publish(_ progress: [SplitProgress])
 
-    /// What hinders reading at present, for people; nil: nothing.
+    /// A human-readable description of a problem that currently hinders reading, or nil if there is none.
     var warning: String? { get }
 
     func close()
@@ -57,24 +57,28 @@ extension StreamInput {
 }
 
 enum InputPoll {
-    /// The stage has a block.
+    /// A block was passed to the stage.
     case block
-    /// A split has come to its end, or something else was done at once: poll again.
+    /// A split ended or other work completed without a block.
+    ///
+    /// The caller should poll again.
     case progressed
-    /// There is nothing now.
+    /// No data is available now.
     case nothing
-    /// Every split is read to its end.
+    /// Every split has been read to its end.
     case finished
 }
 
-/// Reads the files of one subtask, always that whose time is furthest behind: their records meet in about the order of
-/// their times, whatever lies in which file.
+/// The file input of one subtask.
+///
+/// It always reads the file that is furthest behind in event time, so records arrive roughly in timestamp order however
+/// they are distributed over the files.
 final class FileStreamInput: StreamInput {
     private final class FileSplit {
         let name: String
         let split: Split
         let number: Int
-        /// Among those of its input.
+        /// The index of the split in `splits`.
         let place: Int
         /// The position of the next record to read.
         var position: Int64
@@ -94,24 +98,24 @@ final class FileStreamInput: StreamInput {
     private let framing: Framing
     private let block: SourceBlock
 
-    /// For the first record of each split: there may be many of them, and little is read of each before its turn comes.
+    /// A small block for the first record of each split, because there may be many splits to probe.
     private let firstBlock = SourceBlock(capacity: 8 << 10)
     private var splits: [FileSplit] = []
 
-    /// How far those have come that aren't finished; the one that was read last may be further.
+    /// The event times of the unfinished splits; the entry of the last split read may be out of date.
     private var times = TournamentTree()
     private var last: FileSplit?
     private var current: FileSplit?
     private var bytes: Int64 = 0
 
-    /// Those with a reader.
+    /// The splits that have an open reader.
     private var open: [FileSplit] = []
 
-    /// No file is read whose time is beyond this.
+    /// The event time beyond which a file is not read.
     private var timeLimit = WatermarkTracker.end
     private(set) var heldCount = 0
 
-    /// Files that are open at once; beyond it the one that is furthest ahead is closed until its turn.
+    /// The maximum number of open files, at which the file that is furthest ahead is closed until its turn.
     private static let openLimit = 128
 
     init(source: any Source, framing: Framing, block: SourceBlock) {
@@ -138,16 +142,16 @@ final class FileStreamInput: StreamInput {
         }
     }
 
-    /// However far a split has come, it has a turn until it is finished.
+    /// Clamps an event time so that an unfinished split is never treated as absent from the tree.
     private static func turn(at time: Int64) -> Int64 { min(time, TournamentTree.absent - 1) }
 
-    /// Whether reading can begin in the middle: lines of files that aren't compressed.
+    /// Returns whether reading can start in the middle of the split, which is true for uncompressed files of lines.
     private func isCut(_ split: Split) -> Bool {
         guard case .lines = self.framing else { return false }
         return split.end != nil
     }
 
-    /// The time of the first record: until a split's turn comes it holds the watermark there.
+    /// Returns the timestamp of the first record, at which the split holds back the watermark until it is read.
     private func firstTime(
         of split: Split,
         _ origin: SplitOrigin,
@@ -172,7 +176,7 @@ final class FileStreamInput: StreamInput {
         guard let place = self.times.placeOfSmallest else { return .finished }
         let next = self.splits[place]
         self.last = next
-        // The others are further ahead.
+        // All other splits are even further ahead.
         guard stage.clock.latest(of: next.number) <= self.timeLimit else {
             self.heldCount = self.splits.count { !$0.isFinished }
             return .nothing
@@ -251,14 +255,14 @@ final class FileStreamInput: StreamInput {
         self.current = nil
     }
 
-    /// Where the record begins that is read next of the split whose block the stage has, or had last.
+    /// Returns the position of the next record in the split that supplied the stage's current or most recent block.
     private func position(in split: FileSplit, _ stage: borrowing StreamMapStage) -> Int64 {
         let position =
             switch self.framing {
             case .lines: stage.positionOfNextLine(of: split.number)
             case .stream, .whole: stage.positionBehindLastRecord(of: split.number)
             }
-        // Where reading began again before the records that it goes on with, those are passed over first.
+        // If reading restarted before the resume position, the records up to that position are still being skipped.
         return max(position, split.position)
     }
 
@@ -276,7 +280,7 @@ final class FileStreamInput: StreamInput {
 
     var lagRecords: Int64? { nil }
 
-    /// Files answer at once, and a stream of them ends by itself.
+    /// All splits count as caught up, because files respond immediately and a stream of files ends by itself.
     var advances: SplitAdvances {
         SplitAdvances(answeredCount: self.splits.count, caughtUpCount: self.splits.count)
     }
@@ -302,16 +306,16 @@ final class FileStreamInput: StreamInput {
     }
 }
 
-/// Reads the messages of one subtask's splits.
+/// The input of a subtask that reads the splits of a message stream.
 final class MessageStreamInput: StreamInput {
     private struct MessageSplit {
-        /// What checkpoints call it, and what its source does.
+        /// The names of the split in checkpoints and in its source.
         let name: String
         let localName: String
-        /// The position of the next record to read, and the time of the one before it.
+        /// The position of the next record to read, and the timestamp of the record before it.
         var position: Int64
         var recordTime: Int64?
-        /// When it last had something, or was behind its end.
+        /// The last time at which the split had records or was not read to its end.
         var activeAt: Int64?
     }
 
@@ -321,19 +325,21 @@ final class MessageStreamInput: StreamInput {
     private let block = MessageBlock(capacity: MessageStreamInput.blockCapacity)
     private var splits: [MessageSplit] = []
 
-    /// The numbers that the stage has for its splits.
+    /// The number that the stage assigned to each split.
     private var numbers: [Int] = []
     private var bytes: Int64 = 0
     private var aligner: SplitAligner?
 
-    /// When all splits were looked at, and how many are in a millisecond on average: very many silent ones must cost little.
+    /// The time of the last scan of all splits.
+    ///
+    /// Scans are limited to an average of `splitsPerMillisecond`, so that many silent splits cost little.
     private var lookedAt: Int64?
     private static let splitsPerMillisecond = 100
 
-    /// Messages taken at a time.
+    /// The maximum number of messages per poll.
     private static let blockCapacity = 4_096
 
-    /// `title`: What people know a split by.
+    /// Creates an input that uses `title` to obtain the display name of a split.
     init(reader: any StreamReader, title: @escaping (String) -> String = { $0 }) {
         self.reader = reader
         self.fileReader = reader as? any FileStreamReader
@@ -406,7 +412,7 @@ final class MessageStreamInput: StreamInput {
         return self.bytes
     }
 
-    /// A split is idle that is at its end and was silent for a while.
+    /// Marks splits as idle if they are read to their end and have had no records for `idleAfter` milliseconds.
     func findIdle(_ stage: inout StreamMapStage, now: Int64, idleAfter: Int64) {
         if let last = self.lookedAt, now - last < Int64(self.splits.count / Self.splitsPerMillisecond) { return }
         self.lookedAt = now
@@ -438,7 +444,7 @@ final class MessageStreamInput: StreamInput {
     func align(_ stage: borrowing StreamMapStage, least: Int64, limit: Int64) throws(EngineError) {
         var aligner = self.aligner ?? SplitAligner(limit: limit)
         for change in aligner.update(stage.clock, least: least) {
-            // Of a union other inputs have the other splits.
+            // In a union, the split may belong to another input.
             guard let split = self.numbers.firstIndex(of: change.split) else { continue }
             do {
                 try self.reader.setPaused(split, change.waits)
@@ -471,7 +477,7 @@ final class MessageStreamInput: StreamInput {
     }
 
     func publish(_ progress: [SplitProgress]) {
-        // Its own splits alone: of a union it is given those of all sources.
+        // In a union, `progress` covers all sources, so select the splits of this input.
         let positions = Dictionary(uniqueKeysWithValues: progress.map { ($0.name, $0.position) })
         self.reader.publish(
             self.splits.compactMap { split in

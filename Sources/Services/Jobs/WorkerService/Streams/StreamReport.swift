@@ -2,11 +2,11 @@ package import ConnectorKit
 package import CoreTypes
 package import Engine
 
-/// Which subtask of a stream it is.
+/// The identifier of a subtask within a stream.
 package struct StreamSubtaskID: Hashable, Sendable {
     package enum Stage: Hashable, Sendable {
         case source
-        /// The keyed stages between what reads and the window, or the sink, by their number from 0.
+        /// A keyed stage between the source and the window or sink, numbered from 0.
         case keyed(Int)
         case window
     }
@@ -19,7 +19,9 @@ package struct StreamSubtaskID: Hashable, Sendable {
         self.index = index
     }
 
-    /// The place of its stage in the chain of a stream: 0 is what reads.
+    /// Returns the position of the subtask's stage in the stream.
+    ///
+    /// The source stage has position 0.
     package func position(in stream: CompiledStream) -> Int {
         switch self.stage {
         case .source: 0
@@ -30,18 +32,22 @@ package struct StreamSubtaskID: Hashable, Sendable {
 }
 
 extension CompiledStream {
-    /// What the subtasks of a stage behind the one that reads are called; stages count from 0.
+    /// Returns the identifier of a stage after the source.
+    ///
+    /// These stages are numbered from 0.
     func subtaskStage(_ stage: Int) -> StreamSubtaskID.Stage {
         stage + 1 == self.stageCount && self.windows != nil ? .window : .keyed(stage)
     }
 
-    /// Those of all stages with these numbers.
+    /// Returns the subtasks of all stages whose indices are in `numbers`.
     package func subtasks(_ numbers: Range<Int>) -> [StreamSubtaskID] {
         let stages = [.source] + (0..<self.stageCount).map { self.subtaskStage($0) }
         return numbers.flatMap { number in stages.map { StreamSubtaskID($0, number) } }
     }
 
-    /// Of the largest batch that comes from another process: a large record is one of its own.
+    /// The maximum size of a batch from another process.
+    ///
+    /// A large record forms a batch of its own.
     var batchBytesLimit: Int { 2 * max(CompiledJob.batchBytes, self.recordBytesLimit) }
 }
 
@@ -49,16 +55,18 @@ extension CompiledStream {
 package struct SubtaskSnapshot: Sendable {
     package enum Content: Sendable {
         case source([SplitProgress])
-        /// What it keeps of windows or keys; nobody changes it before it is told that the checkpoint is settled.
+        /// The state of windows or keys.
+        ///
+        /// It is not modified until the subtask learns the outcome of the checkpoint.
         case state(StageSnapshot)
     }
 
     package let content: Content
 
-    /// What its writers ended for this checkpoint.
+    /// The outputs that the subtask's writers closed for this checkpoint.
     package let outputs: [WrittenOutput]
 
-    /// What was on its way to it, where the checkpoint didn't wait for that.
+    /// The elements that were in flight to the subtask, if the checkpoint is unaligned.
     package let inFlight: InFlightElements?
 
     package init(content: Content, outputs: [WrittenOutput], inFlight: InFlightElements? = nil) {
@@ -68,14 +76,14 @@ package struct SubtaskSnapshot: Sendable {
     }
 }
 
-/// What was on its way to a subtask when a checkpoint overtook it.
+/// The elements that were in flight to a subtask when an unaligned checkpoint overtook them.
 package struct InFlightElements: Sendable {
     package let content: EncodedState
 
-    /// How far time comes with all of it.
+    /// The watermark after all of the elements are processed.
     package let watermark: Int64
 
-    /// - Returns: Nil where there is nothing.
+    /// Encodes the elements, or returns nil if there are none.
     init?(_ elements: ChannelElements) {
         guard !elements.chunks.isEmpty else { return nil }
         self.init(EncodedState(elements.chunks), watermark: elements.watermark)
@@ -87,27 +95,29 @@ package struct InFlightElements: Sendable {
     }
 }
 
-/// What a subtask leaves when it has come to its end.
+/// The final results of a subtask that has finished.
 package struct SubtaskRemainder: Sendable {
-    /// What it wrote since its last checkpoint.
+    /// The outputs written since the subtask's last checkpoint.
     package let outputs: [WrittenOutput]
     package let rejected: [RejectedRecord]
 
-    /// Where a reading subtask was.
+    /// The final positions of a source subtask.
     package let splits: [SplitProgress]
 }
 
-/// What a writer ended, to be made visible when its checkpoint exists.
+/// An output that a writer has closed.
+///
+/// It becomes visible when its checkpoint is stored.
 package struct WrittenOutput: Hashable, Sendable {
     package enum Sink: Hashable, Sendable {
         case output
         case alerts
         case late
         case deadLetters
-        /// A side output, by the name that the program gives it.
+        /// A side output, identified by its name in the program.
         case side(String)
 
-        /// What checkpoints call it.
+        /// The name of the sink in checkpoints.
         package var rawValue: String {
             switch self {
             case .output: "output"
@@ -118,7 +128,7 @@ package struct WrittenOutput: Hashable, Sendable {
             }
         }
 
-        /// Nil where checkpoints call none so.
+        /// Creates a sink from its name in checkpoints, or returns nil if the name is unknown.
         init?(rawValue: String) {
             switch rawValue {
             case "output": self = .output
@@ -134,10 +144,12 @@ package struct WrittenOutput: Hashable, Sendable {
 
     package let sink: Sink
 
-    /// Which of the sink's writers: several stages may have one.
+    /// The number of the writer within the sink.
+    ///
+    /// Several stages may write to the same sink.
     package let subtask: Int
 
-    /// What the sink needs to find it again.
+    /// The token with which the sink locates the output.
     package let token: String
 
     package init(sink: Sink, subtask: Int, token: String) {
@@ -147,59 +159,65 @@ package struct WrittenOutput: Hashable, Sendable {
     }
 }
 
-/// What the subtasks of a stream tell whoever runs it.
+/// The receiver of events from the subtasks of a stream.
 ///
-/// Called from any worker thread; returns at once.
+/// The methods are called from any worker thread and return immediately.
 package protocol StreamReport: AnyObject, Sendable {
-    /// A subtask's part of a checkpoint; what it wrote before is delivered.
+    /// Reports a subtask's part of a checkpoint.
+    ///
+    /// Everything that the subtask wrote earlier has been delivered.
     func snapshot(_ snapshot: SubtaskSnapshot, of subtask: StreamSubtaskID, checkpoint: Int64)
 
-    /// A subtask has nothing more to do.
+    /// Reports that a subtask has finished.
     func finished(_ subtask: StreamSubtaskID, _ remainder: SubtaskRemainder)
 
-    /// A subtask can't go on.
+    /// Reports that a subtask has failed.
     func failed(_ subtask: StreamSubtaskID, _ error: EngineError)
 
-    /// A subtask has given up, as it was told to.
+    /// Reports that a subtask has stopped because it was cancelled.
     func cancelled(_ subtask: StreamSubtaskID)
 }
 
-/// One message to a reading subtask.
+/// A message to a source subtask.
 package enum StreamMessageToSource: Hashable, Sendable {
-    /// Time goes on: milliseconds of a clock that never goes back.
+    /// A clock tick, with the time of a monotonic clock in milliseconds.
     case tick(Int64)
-    /// These splits are its own from now on.
+    /// Assigns these splits to the subtask.
     case add([AssignedSplit])
-    /// No split will be added any more.
+    /// No more splits will be added.
     case noMoreSplits
-    /// Take part in the checkpoint of this number here, and where it is the last, read nothing behind it.
+    /// Requests the checkpoint with this number at the current position.
+    ///
+    /// If it is the last checkpoint, the subtask reads nothing after it.
     case checkpoint(Int64, isLast: Bool)
-    /// A checkpoint is complete: what stands in it may be told to those who watch.
+    /// The checkpoint with this number is complete, so its positions may be published.
     case completed(Int64)
-    /// Read no further; where `fires`, the windows that are open come to their end.
+    /// Stops reading.
+    ///
+    /// If `fires` is true, the open windows fire.
     case stop(fires: Bool)
 }
 
-/// A split and where to begin in it.
+/// A split and the position at which to start reading it.
 package struct AssignedSplit: Hashable, Sendable {
-    /// Which source of the stream it is a split of.
+    /// The index of the source that the split belongs to.
     package let part: Int
 
-    /// What the program calls that source; empty where it has no name.
+    /// The name of that source in the program, or an empty string if it has none.
     package let sourceName: String
 
-    /// What it is called in checkpoints.
+    /// The name of the split in checkpoints.
     package let name: String
 
-    /// What its source calls it.
+    /// The name of the split in its source.
     package let localName: String
     package let position: Int64
     package let latest: Int64
 
-    /// The time of the record before `position`, where the source gave it one.
+    /// The timestamp of the record before `position`, if the source provided one.
     package let recordTime: Int64?
 
-    /// What a source of files reads; nil for splits of streams.
+    /// The file split to read, or nil for a split of a message stream.
     package let split: Split?
 
     package init(_ found: FoundSplit, position: Int64, latest: Int64, recordTime: Int64? = nil) {

@@ -4,18 +4,18 @@ internal import Engine
 internal import Platform
 internal import Synchronization
 
-/// One subtask of a stream as its thread sees it.
+/// The interface through which a worker thread runs one subtask of a stream.
 protocol StreamSubtask: AnyObject {
     var id: StreamSubtaskID { get }
 
-    /// Does a little.
+    /// Performs a small amount of work.
     func step() -> SubtaskStep
 
-    /// Gives up.
+    /// Aborts the subtask.
     func cancel()
 }
 
-/// Messages for one reading subtask, in the order they came.
+/// A FIFO queue of messages for one source subtask.
 final class StreamMailbox: Sendable {
     private let messages = Mutex<[StreamMessageToSource]>([])
     private let wakeup: Wakeup
@@ -37,7 +37,7 @@ final class StreamMailbox: Sendable {
     }
 }
 
-/// Reads splits, runs the map over their records, and hands on what it aggregated.
+/// A subtask that reads splits, applies the map to their records and sends the aggregated results downstream.
 ///
 /// Isolation: one worker thread.
 final class StreamSourceSubtask: StreamSubtask {
@@ -55,30 +55,38 @@ final class StreamSourceSubtask: StreamSubtask {
 
     private var channels: OutgoingChannels
 
-    /// Milliseconds after which what is held is sent on, for windows that fire so often; when it is due, and the time by then.
+    /// The interval in milliseconds at which buffered results are sent downstream, for windows that fire early.
+    ///
+    /// `earlyAt` is the next due time, and `passes` is the clock time to send once it is due.
     private let earlyMilliseconds: Int64?
     private let sourceAlignment: SourceAlignment?
     private var earlyAt: Int64?
     private var passes: Int64?
 
-    /// Whether the next stage doesn't take what it sends.
+    /// Whether the next stage is applying backpressure.
     private var isBlocked = false
     private var hasOpenBlock = false
 
-    /// How often the clock ticked since the open block was begun, or since time was sent on from the middle of it.
+    /// The number of clock ticks since the open block was started, or since a watermark was last sent from within it.
     private var openTicks = 0
     private static let openTicksLimit = 5
     private var isComplete = false
 
-    /// Whether it knows its share of the splits: before that it can't say that it has nothing to read.
+    /// Whether the subtask has received its splits.
+    ///
+    /// Until then it cannot report that it has nothing to read.
     private var isAssigned = false
     private var isForced = false
 
-    /// Whether a last checkpoint was asked for: what comes behind it is the next run's.
+    /// Whether a final checkpoint was requested.
+    ///
+    /// Records after that checkpoint belong to the next run.
     private var isPaused = false
     private var checkpoints: [Int64] = []
 
-    /// The checkpoint that was taken last: what is written behind it is the next one's.
+    /// The number of the most recent checkpoint.
+    ///
+    /// Output written after it belongs to the next checkpoint.
     private var lastNumber: Int64
     private var snapshots: [Int64: [SplitProgress]] = [:]
     private var stop: (isAsked: Bool, fires: Bool) = (false, false)
@@ -115,7 +123,9 @@ final class StreamSourceSubtask: StreamSubtask {
         self.setHorizon()
     }
 
-    /// Looks at the clock: what is too far ahead of it doesn't move event time.
+    /// Updates the horizon from the wall clock.
+    ///
+    /// Records that are too far in the future do not advance event time.
     private func setHorizon() {
         self.stage.setHorizon(SystemWallClock().millisecondsSince1970 + self.futureLimit)
     }
@@ -129,7 +139,7 @@ final class StreamSourceSubtask: StreamSubtask {
             let isSent = self.sendOutbox()
             guard isSent || (self.isUnaligned && !self.checkpoints.isEmpty) else { return .waiting }
             if self.hasEnded { return try self.end() }
-            // Between two records, wherever in a block: a slow function mustn't hold up a checkpoint.
+            // Checkpoints are taken between any two records of a block, so that a slow function does not delay them.
             if let step = try self.takeCheckpoint() { return step }
             if self.stop.isAsked { return self.finish() }
             guard !self.isPaused else { return .waiting }
@@ -168,7 +178,7 @@ final class StreamSourceSubtask: StreamSubtask {
         }
     }
 
-    /// Lets splits wait that are too far ahead, where there is a limit.
+    /// Pauses splits that are too far ahead, if a drift limit is set.
     private func align() throws(EngineError) {
         guard let board = self.sourceAlignment else { return }
         let least = board.exchange(self.hasEnded ? nil : self.stage.clock.leastActive, of: self.id.index)
@@ -216,7 +226,7 @@ final class StreamSourceSubtask: StreamSubtask {
             try self.align()
             self.publish()
         } else if self.openTicks > Self.openTicksLimit {
-            // Where functions are slow, windows needn't wait for the end of a block.
+            // Advance within the block, so that slow functions do not delay windows until its end.
             self.openTicks = 0
             self.advance()
         } else if self.stage.isFull {
@@ -225,12 +235,12 @@ final class StreamSourceSubtask: StreamSubtask {
         return .progressed
     }
 
-    /// What is ready isn't sent where a record shows that it is wrong.
+    /// Throws if a record is out of order, so that pending results that the record invalidates are not sent.
     private func checkOrder() throws(EngineError) {
         if let late = self.stage.clock.firstLate { throw .disordered(late) }
     }
 
-    /// Sends the watermark on where it matters, or where time has gone on.
+    /// Sends the watermark downstream if the next stage needs it or the clock has ticked.
     private func advance() {
         if let now = self.passes {
             self.stage.pass(clock: now)
@@ -245,7 +255,7 @@ final class StreamSourceSubtask: StreamSubtask {
         self.channels.add(self.stage.takeReady())
     }
 
-    /// Whether a checkpoint doesn't wait until the next stage takes what was sent before it.
+    /// Whether the next checkpoint is unaligned: it does not wait for the next stage to accept earlier elements.
     private var isUnaligned: Bool { self.unaligned.checkpoint > self.lastNumber }
 
     private func takeCheckpoint() throws(EngineError) -> SubtaskStep? {
@@ -267,7 +277,9 @@ final class StreamSourceSubtask: StreamSubtask {
         return .progressed
     }
 
-    /// Nothing more is read: windows are fired where the input is at its end, or somebody asked for it.
+    /// Stops reading.
+    ///
+    /// Windows fire if the input has ended or the stop request asked for it.
     private func finish() -> SubtaskStep {
         if self.stop.isAsked, self.stop.fires { self.stage.endTime() }
         self.stage.end()
@@ -330,7 +342,9 @@ final class StreamSourceSubtask: StreamSubtask {
         self.counters.setBlocked(self.id, isBlocked)
     }
 
-    /// - Returns: False when an element didn't fit: the wakeup is signalled when it may.
+    /// Sends the pending elements.
+    ///
+    /// Returns false if a channel is full, in which case the wakeup is signalled when space may be available.
     private func sendOutbox() -> Bool {
         let isSent = self.channels.send()
         self.setBlocked(!isSent)
@@ -344,33 +358,35 @@ final class StreamSourceSubtask: StreamSubtask {
     }
 }
 
-/// What every subtask of a stream is connected to.
+/// The shared objects and settings that every subtask of a stream uses.
 struct StreamWiring {
     let wakeup: Wakeup
     let report: any StreamReport
     let counters: StreamCounters
     let idleAfter: Int64
 
-    /// Milliseconds between two firings of windows before their end; nil: there are none.
+    /// The interval in milliseconds between early firings of windows, or nil if windows do not fire early.
     let earlyMilliseconds: Int64?
 
-    /// Where reading subtasks tell each other how far they are; nil: splits don't wait for each other.
+    /// The object through which source subtasks exchange their event times, or nil if splits are not aligned.
     let sourceAlignment: SourceAlignment?
     let unaligned: UnalignedBarrier
 
-    /// What keeps output back until everything is read; nil: nothing does.
+    /// The hold that delays output until all input is read, or nil if output is not delayed.
     let hold: OutputHold?
 
-    /// Milliseconds by which a record may be ahead of the clock and still move event time.
+    /// The number of milliseconds by which a record may be ahead of the clock and still advance event time.
     let futureLimit: Int64
 }
 
-/// Which checkpoint overtakes what is on its way between subtasks.
+/// The number of the checkpoint that may overtake elements in flight between subtasks.
 final class UnalignedBarrier: Sendable {
     private let number = Atomic<Int64>(.min)
 
     func set(_ checkpoint: Int64) { self.number.store(checkpoint, ordering: .releasing) }
 
-    /// The last that did or does: a subtask that took an earlier one last has still to take it.
+    /// The most recent unaligned checkpoint.
+    ///
+    /// It is still pending for a subtask whose last checkpoint has a lower number.
     var checkpoint: Int64 { self.number.load(ordering: .acquiring) }
 }

@@ -1,9 +1,9 @@
 package import ConnectorKit
 
-/// What a stream reads: one source, or the sources of a union.
+/// The sources of a stream: a single source, or the sources of a union.
 package struct StreamSources: Sendable {
     package struct Part: Sendable {
-        /// What the program calls it; empty where it has no name.
+        /// The name of the source in the program, or an empty string if it has none.
         package let name: String
         package let source: any Source
 
@@ -12,11 +12,13 @@ package struct StreamSources: Sendable {
             self.source = source
         }
 
-        /// Whether it ends by itself.
+        /// Whether the source ends by itself.
         package var isBounded: Bool { (self.source as? any StreamSource)?.isBounded ?? true }
     }
 
-    /// At least one.
+    /// The sources.
+    ///
+    /// There is at least one.
     package let parts: [Part]
 
     package init(_ parts: [Part]) {
@@ -24,16 +26,16 @@ package struct StreamSources: Sendable {
         self.parts = parts
     }
 
-    /// What summaries and messages call it.
+    /// A description of the sources for summaries and messages.
     package var summary: String { self.parts.map(\.source.summary).joined(separator: " and ") }
 
     /// Whether every source ends by itself.
     package var areBounded: Bool { self.parts.allSatisfy(\.isBounded) }
 
-    /// Whether everything is there when the stream begins, and can be read again.
+    /// Whether all input exists when the stream starts and can be read again.
     package var areComplete: Bool { self.parts.allSatisfy { !($0.source is any StreamSource) } }
 
-    /// What people know a split by that checkpoints call so.
+    /// Returns the display name of the split that has the given name in checkpoints.
     package func title(ofSplit name: String) -> String {
         for part in self.parts where !part.name.isEmpty && name.hasPrefix("\(part.name):") {
             let title = (part.source as? any StreamSource)?.title(ofSplit: String(name.dropFirst(part.name.count + 1)))
@@ -43,28 +45,30 @@ package struct StreamSources: Sendable {
         return (unnamed?.source as? any StreamSource)?.title(ofSplit: name) ?? name
     }
 
-    /// Milliseconds after which somebody looks for new splits again.
+    /// The interval in milliseconds between scans for new splits.
     package var discoveryMilliseconds: Int64 {
         self.parts.compactMap { ($0.source as? any StreamSource)?.discoveryMilliseconds }.min() ?? .max
     }
 }
 
-/// A split as its source calls it, and where reading it begins for a job that never did.
+/// A discovered split, with the position at which a new job starts to read it.
 package struct FoundSplit: Sendable {
-    /// Which source of the stream it is a split of.
+    /// The index of the source that the split belongs to.
     package let part: Int
 
-    /// What the program calls that source; empty where it has no name.
+    /// The name of that source in the program, or an empty string if it has none.
     package let sourceName: String
 
-    /// What it is called in checkpoints: the same as long as the program calls its source so.
+    /// The name of the split in checkpoints.
+    ///
+    /// It is stable as long as the program does not rename the source.
     package let name: String
 
-    /// What its source calls it.
+    /// The name of the split in its source.
     package let localName: String
     package let position: Int64
 
-    /// What a source of files reads; nil for splits of streams.
+    /// The file split to read, or nil for a split of a message stream.
     package let split: Split?
 
     fileprivate init(_ part: Int, of name: String, _ localName: String, position: Int64, split: Split?) {
@@ -78,17 +82,17 @@ package struct FoundSplit: Sendable {
 }
 
 extension StreamSources {
-    /// Splits of about this size let all threads work on one file.
+    /// The target size of a split, which lets all threads work on one file.
     private static let splitBytes: Int64 = 16 << 20
 
-    /// Lists the splits of all sources, for a job that begins or goes on.
+    /// Lists the splits of all sources for a job that starts or resumes.
     ///
-    /// `known` are the positions of the splits that a checkpoint has. A source of which it has none begins as in a new job, wherever the
-    /// others are: it was added since.
+    /// `known` holds the split positions from the checkpoint. A source that has no splits in the checkpoint was added
+    /// later, so it starts as it would in a new job, regardless of the other sources.
     ///
-    /// `tell` hears what a source waits for.
+    /// `tell` receives a description of anything that a source is waiting for.
     ///
-    /// - Throws: A source can't be asked, or two splits have one name.
+    /// Throws if a source is unavailable or two splits have the same name.
     package func findSplits(
         framing: Framing,
         known: [String: Int64],
@@ -102,14 +106,16 @@ extension StreamSources {
         return found
     }
 
-    /// Lists the splits of the sources that go on; those that can't be asked now are left out and asked again later.
+    /// Lists the current splits of the streaming sources.
     ///
-    /// - Throws: Two splits have one name.
+    /// A source that is unavailable is skipped and queried again later.
+    ///
+    /// Throws if two splits have the same name.
     package func findLaterSplits() throws(ConnectorError) -> [FoundSplit] {
         var found: [FoundSplit] = []
         for (index, part) in self.parts.enumerated() {
             guard let source = part.source as? any StreamSource else { continue }
-            // Its reader tells what is wrong with it.
+            // The source's reader reports the failure.
             guard let splits = try? source.discoverLaterSplits() else { continue }
             found += splits.map { FoundSplit(index, of: part.name, $0.name, position: $0.position, split: nil) }
         }
@@ -145,7 +151,7 @@ extension StreamSources {
         return try self.beginnings(of: index, source)
     }
 
-    /// The splits of a source where a job begins to read it.
+    /// Returns the splits of a source with the positions at which a new job starts to read them.
     private func beginnings(of index: Int, _ source: any StreamSource) throws(ConnectorError) -> [FoundSplit] {
         let name = self.parts[index].name
         return try source.discoverSplits().map { split in
@@ -153,7 +159,7 @@ extension StreamSources {
         }
     }
 
-    /// A position belongs to one split alone.
+    /// Checks that split names are unique, because a checkpoint stores one position per name.
     private static func checkNames(_ splits: [FoundSplit]) throws(ConnectorError) {
         var seen: Set<String> = []
         for split in splits where !seen.insert(split.name).inserted {

@@ -5,7 +5,7 @@ internal import JobPlan
 internal import Platform
 internal import Storage
 
-/// What a stream reads and writes.
+/// The sources, sinks and storage that a stream uses.
 package struct StreamEndpoints: Sendable {
     package var sources: StreamSources
     package let sink: any StreamSink
@@ -13,19 +13,19 @@ package struct StreamEndpoints: Sendable {
     package let late: (any StreamSink)?
     package let deadLetters: (any StreamSink)?
 
-    /// In the order of the definition.
+    /// The side outputs, in the order of the definition.
     package let sides: [Side]
 
-    /// What the tables of the stream are read from, in the order of their numbers.
+    /// The sources of the stream's lookup tables, indexed by table number.
     package var tables: [TableSource]
 
-    /// Where windows go that don't fit in memory; nil: they stay there.
+    /// The store for windows that do not fit in memory, or nil to keep them in memory.
     package let spill: (any SpillStore)?
 
-    /// Where the states, timers and own windows of keys go that don't fit in memory; nil: they stay there.
+    /// The store for per-key states, timers and windows that do not fit in memory, or nil to keep them in memory.
     package let cold: (any ColdTier)?
 
-    /// What keeps back what is written; nil: nothing does.
+    /// The hold that delays output, or nil if output is not delayed.
     package var hold: OutputHold?
 
     package struct Side: Sendable {
@@ -61,28 +61,33 @@ package struct StreamEndpoints: Sendable {
     }
 }
 
-/// What the subtasks of a stream begin with.
+/// The initial state of the subtasks of a stream.
 package struct StreamStart: Sendable {
-    /// The checkpoint whose state is taken over, whatever its parallelism was; nil: none.
+    /// The checkpoint to restore, which may have had any parallelism, or nil to start without state.
     package var state: RestoredState?
 
-    /// The watermark up to which windows and timers were fired then.
+    /// The watermark up to which windows and timers had fired at the checkpoint.
     package var watermark = WatermarkTracker.none
 
-    /// That of a stage's inputs, by ``CompiledStream/channelsID(before:)``, where stages were apart: a checkpoint overtook
-    /// what was between them.
+    /// The input watermark of each stage, keyed by ``CompiledStream/channelsID(before:)``.
+    ///
+    /// The watermarks of the stages differ if the checkpoint overtook elements in flight between them.
     package var stageWatermarks: [String: Int64] = [:]
 
-    /// The largest number that any checkpoint has used: epochs go on behind it.
+    /// The largest checkpoint number used so far.
+    ///
+    /// New epochs are numbered after it.
     package var lastNumber: Int64 = 0
 
     package init() {}
 }
 
-/// Runs the subtasks of one stream, or those that this process has of them, on threads: each runs one of every stage in turn.
+/// Runs the subtasks of one stream that are assigned to this process.
+///
+/// Each thread runs one subtask of every stage in turn.
 ///
 /// ## Order of calls
-/// `start` once, then `join` once. `post` and `cancelAll` from any thread meanwhile.
+/// Call `start` once, then `join` once. In between, any thread may call `post` and `cancelAll`.
 package final class StreamWorker: StreamExecution {
     private let stream: CompiledStream
     private let endpoints: StreamEndpoints
@@ -92,16 +97,20 @@ package final class StreamWorker: StreamExecution {
     private let threads: SubtaskThreads
     private let mailboxes: [StreamMailbox]
 
-    /// The numbers of the subtasks that this process has of each stage: thread `i` runs the `i`-th.
+    /// The indices of this process's subtasks in each stage.
+    ///
+    /// Thread `i` runs the `i`-th subtask.
     private let subtasks: Range<Int>
     private let channels: StreamChannels
 
-    /// By stage behind the one that reads, then by thread.
+    /// The checkpoint outcomes, indexed by stage (excluding the source stage) and then by thread.
     private let outcomes: [[CheckpointOutcomes]]
     let sourceAlignment: SourceAlignment?
     private let unaligned = UnalignedBarrier()
 
-    /// `share`: Which subtasks this process has; nil: all.
+    /// Creates a worker.
+    ///
+    /// `share` selects the subtasks that this process runs; nil selects all of them.
     package init(
         stream: CompiledStream,
         endpoints: StreamEndpoints,
@@ -127,7 +136,7 @@ package final class StreamWorker: StreamExecution {
         self.channels = StreamChannels(stageCount: stream.stageCount, share: share, wakeups: wakeups)
     }
 
-    /// The connections to the other processes that run the stream.
+    /// Creates the connections to the other processes that run the stream.
     func makeExchange(_ token: JobToken, onLoss: @escaping @Sendable (String) -> Void) -> StreamExchange {
         StreamExchange(self.channels, token: token, onLoss: onLoss)
     }
@@ -193,7 +202,9 @@ package final class StreamWorker: StreamExecution {
         )
     }
 
-    /// Those that others wait for come first.
+    /// Creates the subtasks of one thread.
+    ///
+    /// Downstream stages come first, because the others wait for them.
     private func makeSubtasks(_ index: Int, _ tables: [LookupTable]) throws(EngineError) -> [any StreamSubtask] {
         var subtasks: [any StreamSubtask] = []
         for stage in (0..<self.stream.stageCount).reversed() {
@@ -208,13 +219,13 @@ package final class StreamWorker: StreamExecution {
         StreamSubtaskID(self.stream.subtaskStage(stage), index)
     }
 
-    /// How far time is in the channels before a stage.
+    /// Returns the initial watermark of the input channels of a stage.
     private func sentWatermark(to stage: Int) -> Int64 {
         guard !self.begin.stageWatermarks.isEmpty else { return self.begin.watermark }
         return self.begin.stageWatermarks[self.stream.channelsID(before: stage)] ?? WatermarkTracker.none
     }
 
-    /// Bytes of a file read at a time.
+    /// The number of bytes of a file to read at a time.
     private static let blockBytes = 256 << 10
 
     private func wiring(_ subtask: Int) -> StreamWiring {
@@ -376,7 +387,9 @@ package final class StreamWorker: StreamExecution {
         )
     }
 
-    /// - Returns: What is left to be restored while others are at work.
+    /// Restores the state of a keyed stage.
+    ///
+    /// Returns the keys that remain to be restored while the stream runs, if any.
     private func restore(
         _ stage: inout KeyedStage,
         _ number: Int,
@@ -411,7 +424,7 @@ package final class StreamWorker: StreamExecution {
         }
     }
 
-    /// Puts back what was on its way to a subtask when the checkpoint overtook it.
+    /// Restores the elements that were in flight to a subtask when the checkpoint overtook them.
     private func restoreChannels(_ stage: Int, _ index: Int) throws(EngineError) {
         guard let state = self.begin.state else { return }
         let parallelism = self.stream.parallelism
@@ -426,7 +439,7 @@ package final class StreamWorker: StreamExecution {
         }
     }
 
-    // Several stages write to these sinks: each of their subtasks is a writer of its own there.
+    // Several stages write to these sinks, so each of their subtasks has its own writer number.
 
     private func addAlerts(
         _ block: OutputBlock,
@@ -445,7 +458,7 @@ package final class StreamWorker: StreamExecution {
         to outlets: inout SinkWriters
     ) throws(ConnectorError) {
         guard let sink = self.endpoints.deadLetters, let block else { return }
-        // Those that read come first.
+        // The source subtasks use the lowest writer numbers.
         let number = (stage + 1) * self.stream.parallelism + index
         try outlets.add(.deadLetters, to: sink, block, number: number)
     }

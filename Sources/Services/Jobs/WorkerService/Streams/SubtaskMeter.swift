@@ -1,20 +1,22 @@
 internal import Engine
 internal import Synchronization
 
-/// What a subtask of a stream has done since it was begun, or all of an operator together.
+/// The work that a subtask has done since it started, or the total for all subtasks of an operator.
 package struct OperatorWork: Hashable, Sendable {
-    /// What came in: records, or what records of a key came to before they were sent.
+    /// The number of inputs: records, or per-key aggregates that were computed before sending.
     package var records: Int64 = 0
     package var bytes: Int64 = 0
 
-    /// Nanoseconds at work: not those in which it waits for input, for the next subtask or a sink.
+    /// The busy time in nanoseconds, which excludes waiting for input, the next subtask or a sink.
     package var busyNanoseconds: Int64 = 0
 
-    /// How far its event time is; ``WatermarkTracker/none`` where it has none.
+    /// The current event time, or ``WatermarkTracker/none`` if there is none.
     package var watermark = WatermarkTracker.none
 }
 
-/// Counts what one subtask does: that one writes, anyone reads.
+/// The counters of one subtask.
+///
+/// Only that subtask writes them, and any thread may read them.
 final class SubtaskMeter: Sendable {
     private let records = Atomic<Int64>(0)
     private let bytes = Atomic<Int64>(0)
@@ -39,7 +41,7 @@ final class SubtaskMeter: Sendable {
         )
     }
 
-    /// Takes over what another process counted.
+    /// Stores the counts reported by another process.
     func store(_ figures: OperatorWork) {
         self.records.store(figures.records, ordering: .relaxed)
         self.bytes.store(figures.bytes, ordering: .relaxed)

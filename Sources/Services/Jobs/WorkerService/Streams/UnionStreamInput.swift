@@ -1,21 +1,24 @@
 internal import CoreTypes
 internal import Engine
 
-/// Reads several sources as one, that which is furthest behind in event time first: then little waits for the watermark.
+/// An input that combines several sources.
+///
+/// It reads the source that is furthest behind in event time first, so that little data waits for the watermark.
 final class UnionStreamInput: StreamInput {
     private let inputs: [any StreamInput]
 
-    /// Whose block the stage has.
+    /// The index of the input that supplied the stage's current block.
     private var current: Int?
 
-    /// Which input gave the last block, and how many it gave in a row.
+    /// The input that supplied the last block, and the number of consecutive blocks that it has supplied.
     private var turn = (input: 0, count: 0)
 
-    /// Blocks in a row of one input while others might have some: what is behind because of one silent split mustn't keep
-    /// the others waiting.
+    /// The number of consecutive blocks after which the other inputs are polled first.
+    ///
+    /// An input that lags because of one silent split must not starve the others.
     private static let turnLimit = 16
 
-    /// - Parameter inputs: One for each source of the stream, in its order.
+    /// Creates a union of `inputs`, which has one input for each source of the stream, in the same order.
     init(_ inputs: [any StreamInput]) {
         self.inputs = inputs
     }
@@ -45,7 +48,7 @@ final class UnionStreamInput: StreamInput {
         return isFinished ? .finished : .nothing
     }
 
-    /// The inputs, the one to ask first first.
+    /// Returns the indices of the inputs in the order in which to poll them.
     private func order(_ clock: WatermarkTracker) -> [Int] {
         let latest = self.inputs.map { $0.latest(clock) ?? WatermarkTracker.end }
         var order = self.inputs.indices.sorted { (latest[$0], $0) < (latest[$1], $1) }

@@ -5,7 +5,9 @@ internal import Glibc
 internal import NIOCore
 internal import NIOHTTP1
 
-/// One HTTP/1.1 connection of a service: it reads requests within the limits, and answers them one at a time.
+/// One HTTP/1.1 connection of a service.
+///
+/// It reads requests within the limits and responds to them one at a time.
 ///
 /// SAFETY: Only the connection's event loop uses it; other threads pass it back to that loop.
 final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
@@ -13,7 +15,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     typealias OutboundIn = NIOCore.ByteBuffer
     typealias OutboundOut = NIOCore.ByteBuffer
 
-    /// What the connection is waiting for, which determines its timeout.
+    /// The event that the connection is waiting for, which determines its timeout.
     private enum Phase { case idle, head, body, handler, writing, draining }
 
     private enum Queued {
@@ -31,7 +33,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     private var reading: (head: HTTPRequestHead, body: [UInt8])?
 
-    /// Pipelined requests; the socket is not read while there are any, so one read bounds them.
+    /// The pipelined requests.
+    ///
+    /// The socket is not read while any are queued, so the queue holds at most one read's worth.
     private var queue = Deque<Queued>()
     private var current: HTTPExchange?
 
@@ -39,7 +43,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     private var chargedBytes = 0
     private var unsentBytes = 0
 
-    /// The socket of a connection without TLS, to which small responses are written directly while the channel holds none.
+    /// The socket of a connection without TLS.
+    ///
+    /// Small responses are written to it directly while the channel has no unsent data.
     private let descriptor: NIOBSDSocket.Handle?
 
     /// The small responses since the last flush, if there is a descriptor.
@@ -62,13 +68,15 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
     private static let idleTimeout = TimeAmount.seconds(120)
     private static let headTimeout = TimeAmount.seconds(10)
 
-    /// A body, and a response, must be transferred in this time plus one second per 64 KiB.
+    /// The time allowed for transferring a request body or a response, to which one second is added per 64 KiB.
     private static let transferTimeout = TimeAmount.seconds(15)
 
-    /// How long input is discarded after the last response, so that a reset does not destroy that response.
+    /// The time for which input is discarded after the last response, so that a TCP reset does not destroy that
+    /// response.
     private static let drainTimeout = TimeAmount.seconds(2)
 
-    /// Smaller bodies and responses are not charged, so large ones cannot crowd them out.
+    /// The size up to which bodies and responses are not charged to the budget, so that large ones cannot crowd them
+    /// out.
     private static let unchargedBytes = 16 << 10
 
     init(
@@ -119,7 +127,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         }
     }
 
-    /// Takes a whole request that is within the limits; it starts when the read is complete.
+    /// Queues a complete request that is within the limits.
+    ///
+    /// The request starts when the current read is complete.
     func receive(_ head: HTTPRequestHead, body: [UInt8]) {
         (self.isInRead, self.hasSeenPart) = (true, true)
         guard !self.ignoresInput else { return }
@@ -173,7 +183,7 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
 
     private func refuseBody() { self.refuse(413, "the request body exceeds \(self.limits.bodyBytes) bytes") }
 
-    /// Answers with an error after the earlier requests, and closes the connection.
+    /// Responds with an error after the earlier requests, and closes the connection.
     private func refuse(_ status: Int, _ message: String) {
         guard !exchange(&self.ignoresInput, with: true) else { return }
         self.reading = nil
@@ -187,9 +197,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         return true
     }
 
-    // MARK: Answering
+    // MARK: Responding
 
-    /// Starts the next requests, as long as they are answered at once and the client reads the responses.
+    /// Starts the queued requests, as long as they complete immediately and the client reads the responses.
     private func advance() {
         guard let context = self.context, !exchange(&self.isAdvancing, with: true) else { return }
         while self.current == nil, !self.isOutputClosed, !self.isBlocked, let next = self.queue.popFirst() {
@@ -214,15 +224,17 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         self.enter(self.currentPhase)
     }
 
-    /// Starts the task of the current request; pipelined requests do not wait for a batch, so they share a write.
+    /// Starts the task of the current request.
+    ///
+    /// Pipelined requests do not wait for a batch, so that their responses share a write.
     func start(_ task: consuming TaskRequest, in system: TransientSystem) {
         if self.queue.isEmpty { self.batch.add(task, to: system) } else { system.start(task) }
     }
 
-    /// Whether a response of this size may be buffered for the client.
+    /// Returns whether a response of this size may be buffered for the client.
     func mayBuffer(_ bytes: Int) -> Bool { bytes <= Self.unchargedBytes || self.charge(bytes) }
 
-    /// Writes a part of the current response; `sent` learns whether the socket has accepted it.
+    /// Writes a part of the current response, and reports to `sent` whether the socket accepted it.
     func write(_ buffer: NIOCore.ByteBuffer, sent: (@Sendable (Bool) -> Void)? = nil) {
         guard let context = self.context, !self.isOutputClosed else { return sent?(false) ?? () }
         guard buffer.readableBytes <= Self.unchargedBytes, sent == nil else {
@@ -244,7 +256,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         self.unsentBytes > 0 || (self.descriptor == nil && self.context?.channel.isWritable == false)
     }
 
-    /// The channel gets what the socket does not accept, and so also reports any error.
+    /// Writes the buffered output directly to the socket.
+    ///
+    /// The remainder goes to the channel, which therefore also reports any error.
     private func sendOutput() {
         guard var output = self.output.take() else { return }
         // An active channel has not closed its descriptor.
@@ -323,7 +337,9 @@ final class HTTPConnection: ChannelDuplexHandler, @unchecked Sendable {
         self.arm()
     }
 
-    /// The timer is replaced only if the deadline has moved closer, which keeps timers off the path of a request.
+    /// Schedules the timer.
+    ///
+    /// It is replaced only if the deadline has moved closer, which keeps timers off the request path.
     private func arm() {
         guard self.deadline < self.timer?.due ?? .distantFuture else { return }
         self.timer?.task.cancel()

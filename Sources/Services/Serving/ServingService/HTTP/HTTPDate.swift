@@ -6,9 +6,9 @@ extension Date {
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ]
 
-    /// As headers have it: RFC 9110 §5.6.7.
+    /// The date in the format of HTTP headers (RFC 9110 §5.6.7).
     package var httpText: String {
-        // 1970 began on a Thursday.
+        // 1 January 1970 was a Thursday.
         let weekday = (Int((self.timeIntervalSince1970 / 86_400).rounded(.down)) + 4) % 7
         // 2026-12-23T05:02:55Z
         let parts = self.formatted(.iso8601).split { "-T:Z".contains($0) }

@@ -9,7 +9,7 @@ internal import ServingCore
 
 /// One request and its response.
 ///
-/// SAFETY: Its variables are used only on the connection's event loop, to which every other thread hands over.
+/// SAFETY: Its variables are used only on the connection's event loop, to which all other threads hand their work.
 final class HTTPExchange: TaskOrigin, @unchecked Sendable {
     /// A response that the server builds after the middleware has let the request pass.
     private enum Automatic {
@@ -24,7 +24,7 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
     private let startedAt = SystemMonotonicClock().nanoseconds
     private var instance: ServiceInstance?
 
-    /// The index of its route; nil if it has none.
+    /// The index of the request's route, or nil if it has none.
     private var route: Int?
     private var automatic = Automatic.metrics
     private var span: ServiceSpan?
@@ -46,7 +46,9 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
 
     // MARK: Starting
 
-    /// Routes the request; the instance has admitted it, and is told when it ends.
+    /// Routes a request that the instance has admitted.
+    ///
+    /// The instance is notified when the request ends.
     func start(on instance: ServiceInstance, body: [UInt8]) {
         self.instance = instance
         guard !self.isClosed else { return self.send(.error(499, "the client has disconnected")) }
@@ -94,7 +96,7 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
         request.destination = .automatic(status: status)
     }
 
-    /// A server must accept `GET http://host/path` (RFC 9112 §3.2.2).
+    /// Converts a request target to origin form, because a server must accept `GET http://host/path` (RFC 9112 §3.2.2).
     private static func originForm(of target: String) -> String {
         guard target.utf8.first != UInt8(ascii: "/"), let scheme = target.firstRange(of: "://") else { return target }
         let path = target[scheme.upperBound...].drop { $0 != "/" && $0 != "?" }
@@ -191,7 +193,7 @@ final class HTTPExchange: TaskOrigin, @unchecked Sendable {
 
     // MARK: Event streams
 
-    /// Writes to the event stream; `sent` learns whether the client is still there.
+    /// Writes to the event stream, and reports to `sent` whether the client is still connected.
     func write(head: OutgoingResponse?, event: [UInt8], sent: @escaping @Sendable (Bool) -> Void) {
         self.connection.loop.execute {
             if let head {

@@ -23,10 +23,10 @@ final class HTTPListener: Sendable {
         var sockets: [any Channel] = []
         var connections: [ObjectIdentifier: any Channel] = [:]
 
-        /// One for each event loop.
+        /// The task batch of each event loop.
         var batches: [ObjectIdentifier: TaskBatch] = [:]
 
-        /// At most one for each connection.
+        /// The retries of waiting requests, at most one for each connection.
         var parked: [@Sendable () -> Void] = []
         var isClosed = false
     }
@@ -35,7 +35,7 @@ final class HTTPListener: Sendable {
     private let state: Mutex<State>
     private let bufferedBytes = Atomic(0)
 
-    /// The bytes of large request bodies and responses that all connections together may hold.
+    /// The total number of bytes of large request bodies and responses that all connections may hold.
     private static let bufferLimit = 256 << 20
 
     init(host: String, limits: ServiceDefinition.Limits) {
@@ -47,7 +47,9 @@ final class HTTPListener: Sendable {
     var ports: [Int] { self.state.withLock { $0.sockets }.compactMap { $0.localAddress?.port } }
     var instance: ServiceInstance? { self.state.withLock { $0.instance } }
 
-    /// Sends requests to `instance` from now on, including those that have waited; with nil they wait.
+    /// Sends requests to `instance` from now on, including those that are waiting.
+    ///
+    /// If `instance` is nil, requests wait.
     func serve(_ instance: ServiceInstance?, tls: TLSContext? = nil) {
         self.state.withLock { state in
             state.instance = instance
@@ -102,7 +104,9 @@ final class HTTPListener: Sendable {
         try channel.pipeline.syncOperations.addHandlers(SimpleRequestDecoder(connection, limits: limits), connection)
     }
 
-    /// Starts a request, refuses it, or lets it wait for the next version of the service; called on its event loop.
+    /// Starts a request, refuses it, or holds it for the next version of the service.
+    ///
+    /// Call it on the request's event loop.
     func dispatch(_ exchange: HTTPExchange, body: [UInt8]) {
         let (instance, admission) = self.state.withLock { state -> (ServiceInstance?, ServiceInstance.Admission?) in
             guard !state.isClosed else { return (nil, nil) }
@@ -132,7 +136,9 @@ final class HTTPListener: Sendable {
 
     func release(bytes: Int) { self.bufferedBytes.subtract(bytes, ordering: .relaxed) }
 
-    /// Blocks until the ports are free; waiting requests get 503, and all connections are closed.
+    /// Closes the listener and blocks until its ports are free.
+    ///
+    /// Waiting requests receive 503, and all connections are closed.
     func close() {
         let (sockets, connections) = self.state.withLock { state in
             (state.isClosed, state.instance) = (true, nil)

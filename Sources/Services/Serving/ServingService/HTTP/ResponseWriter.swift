@@ -12,7 +12,7 @@ enum ResponseWriter {
         var keepsAlive: Bool
         let isHead: Bool
 
-        /// An HTTP/1.0 client keeps the connection only if the response says so.
+        /// Whether the response announces keep-alive, which an HTTP/1.0 client needs to keep the connection open.
         var announcesKeepAlive = false
 
         /// The length of a body that is written separately.
@@ -83,7 +83,9 @@ enum ResponseWriter {
 }
 
 extension OutgoingResponse {
-    /// `{"error": message}`, with the identifier under which the log has the details.
+    /// Returns the response `{"error": message}`.
+    ///
+    /// `requestID` identifies the log entry that has the details.
     static func error(_ status: Int, _ message: String, requestID: String? = nil) -> OutgoingResponse {
         let body = JSONValue(["error": .string(message), "request_id": requestID.map { .string($0) }])
         let headers: [HTTPHeader] =

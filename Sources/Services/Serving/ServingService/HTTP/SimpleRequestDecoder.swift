@@ -5,7 +5,8 @@ internal import ServingCore
 
 /// Passes simple requests directly to the connection.
 ///
-/// At the first other input it installs NIOHTTP1's decoder, which then reads the rest of the connection.
+/// On the first input that is not a simple request, it installs NIOHTTP1's decoder, which reads the rest of the
+/// connection.
 ///
 /// Isolation: the event loop of its channel.
 final class SimpleRequestDecoder: ChannelInboundHandler {

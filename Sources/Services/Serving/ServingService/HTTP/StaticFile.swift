@@ -45,7 +45,9 @@ final class StaticFile: Sendable {
         return PathCalls.status(path, &status, followsLinks: true) == 0 && status.st_mode & S_IFMT == S_IFDIR
     }
 
-    /// Answers the request with the file at a decoded path; the disk is read on the thread pool.
+    /// Responds with the file at a decoded path.
+    ///
+    /// The disk is read on the thread pool.
     static func serve(_ path: [UInt8], under root: String, to exchange: HTTPExchange, headers: [HTTPHeader]) {
         let target = exchange.head.uri.prefix { $0 != "?" }
         let hasSlash = target.hasSuffix("/")
@@ -67,7 +69,9 @@ final class StaticFile: Sendable {
         }
     }
 
-    /// Refuses `..`, hidden files, and symbolic links that leave the directory.
+    /// Looks up a file.
+    ///
+    /// Rejects `..`, hidden files, and symbolic links that lead out of the directory.
     private static func find(_ path: [UInt8], under root: String, hasSlash: Bool) -> Lookup {
         guard let relative = String(validating: path, as: UTF8.self), !path.contains(0),
             !path.split(separator: UInt8(ascii: "/")).contains(where: {

@@ -2,16 +2,17 @@ internal import ActorService
 internal import Engine
 internal import NIOCore
 
-/// Starts the requests that an event loop has read from several sockets in one round of a lane.
+/// A batch of requests that an event loop has read from several sockets, which start in one round of a scheduler shard.
 ///
-/// The locks and clocks of a round are then paid once, and the responses leave in a burst that wakes a client once.
+/// The cost of a round's locks and clock reads is then paid once, and the responses are sent in a burst that wakes a
+/// client once.
 ///
 /// SAFETY: Only its event loop uses it.
 final class TaskBatch: @unchecked Sendable {
     private let loop: any EventLoop
     private var system: TransientSystem?
 
-    /// At most one for each connection of the loop.
+    /// The pending tasks, at most one for each connection of the loop.
     private var tasks: [TaskRequest] = []
 
     init(on loop: any EventLoop) { self.loop = loop }
