@@ -126,7 +126,7 @@ package struct FaultScheduleError: Error, Hashable, CustomStringConvertible {
     package var line: Int
     package var reason: String
 
-    package var description: String { "can't read line \(self.line) of the fault schedule: \(self.reason)" }
+    package var description: String { "cannot read line \(self.line) of the fault schedule: \(self.reason)" }
 }
 
 extension FaultSchedule {
@@ -146,7 +146,7 @@ extension FaultSchedule {
         var faults: [ScheduledFault] = []
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         guard lines.first.map(String.init) == Self.formatName else {
-            throw FaultScheduleError(line: 1, reason: "it isn't '\(Self.formatName)'")
+            throw FaultScheduleError(line: 1, reason: "expected '\(Self.formatName)'")
         }
         for (offset, line) in lines.enumerated().dropFirst() where !line.isEmpty && !line.hasPrefix("#") {
             let words = line.split(separator: " ").map(String.init)
@@ -162,7 +162,7 @@ extension FaultSchedule {
             case nil: continue
             }
         }
-        guard let seed else { throw FaultScheduleError(line: lines.count, reason: "there is no seed") }
+        guard let seed else { throw FaultScheduleError(line: lines.count, reason: "the seed is missing") }
         self.init(seed: seed, service: service, bugs: bugs, faults: faults)
     }
 }

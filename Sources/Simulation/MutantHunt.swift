@@ -30,6 +30,6 @@ extension MutantHunt: CustomStringConvertible {
         guard let run = self.run, let violation = run.violation else {
             return "\(self.name): not found in \(self.seedCount) seeds"
         }
-        return "\(self.name): found by seed \(run.schedule.seed), the \(self.seedCount). \(violation)"
+        return "\(self.name): found by seed \(run.schedule.seed) on run \(self.seedCount), \(violation)"
     }
 }

@@ -8,18 +8,18 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
         case logMatching = "log matching"
         case leaderCompleteness = "leader completeness"
         case stateMachineSafety = "state machine safety"
-        case sameState = "who applied the same has the same state"
-        case matchIsHeld = "what a leader counts as held is held"
+        case sameState = "replicas that applied the same entries have the same state"
+        case matchIsHeld = "entries up to the match index are stored on the follower"
         case committedOnQuorum = "committed entries are on a quorum"
-        case durableBeforeSent = "what a message says is durable before it leaves"
+        case durableBeforeSent = "state is durable before a message reports it"
         case indexOrder = "purged ≤ snapshot ≤ applied ≤ committed ≤ last"
-        case monotonic = "term, commit and applied never go back"
-        case readsCommitted = "a read sees what was committed before it began"
-        case resolvedTruly = "a proposal's outcome is true"
-        case truthful = "one order of all operations explains every answer"
-        case liveness = "a healed quorum goes on"
-        case stableLeader = "a leader that a quorum hears stays"
-        case noHalt = "no replica finds a contradiction"
+        case monotonic = "term, commit index and applied index never decrease"
+        case readsCommitted = "a read sees everything committed before it started"
+        case resolvedTruly = "a proposal's reported outcome is correct"
+        case truthful = "a single order of all operations explains every response"
+        case liveness = "a healed quorum makes progress"
+        case stableLeader = "a leader that is connected to a quorum remains the leader"
+        case noHalt = "no replica detects an inconsistency"
     }
 
     /// The time in microseconds since the start of the simulation.
@@ -117,7 +117,11 @@ package struct RaftChecker {
     package mutating func started(_ replica: RaftReplica) {
         let node = Int(replica.id.node)
         let term = self.seen[node].id == replica.id ? self.seen[node].term : .zero
-        self.require(replica.term >= term, .monotonic, "\(replica.id) restarts in term \(replica.term) after \(term)")
+        self.require(
+            replica.term >= term,
+            .monotonic,
+            "\(replica.id) restarted in term \(replica.term) after term \(term)"
+        )
         self.seen[node] = Seen(
             id: replica.id,
             term: replica.term,
@@ -132,7 +136,11 @@ package struct RaftChecker {
         let before = self.seen[node]
         let isForward =
             replica.commitIndex >= before.commitIndex && replica.appliedIndex >= before.appliedIndex
-        self.require(isForward, .monotonic, "\(replica.id): \(before) before, now commit \(replica.commitIndex)")
+        self.require(
+            isForward,
+            .monotonic,
+            "\(replica.id): previous state \(before), current commit index \(replica.commitIndex)"
+        )
         let isOrdered =
             replica.basePosition.index <= replica.snapshot.position.index
             && replica.snapshot.position.index <= replica.appliedIndex
@@ -152,7 +160,11 @@ package struct RaftChecker {
 
     package mutating func becameLeader(_ replica: RaftReplica) {
         let known = self.leaders[replica.term, default: replica.id]
-        self.require(known == replica.id, .electionSafety, "\(known) and \(replica.id) lead term \(replica.term)")
+        self.require(
+            known == replica.id,
+            .electionSafety,
+            "\(known) and \(replica.id) are both leaders of term \(replica.term)"
+        )
         self.leaders[replica.term] = replica.id
         self.newestLeaderTerm = max(self.newestLeaderTerm, replica.term)
         guard let last = self.committed.lastIndex(where: { $0.leaderTerm < replica.term }) else { return }
@@ -162,7 +174,8 @@ package struct RaftChecker {
         self.require(
             holds,
             .leaderCompleteness,
-            "\(replica.id) leads term \(replica.term) with \(replica.lastPosition) and without \(term).\(index)"
+            "\(replica.id) leads term \(replica.term), but its log ends at \(replica.lastPosition) and lacks "
+                + "\(term).\(index)"
         )
     }
 
@@ -176,7 +189,7 @@ package struct RaftChecker {
             self.require(
                 known.previousTerm == record.previousTerm && known.payloadHash == record.payloadHash,
                 .logMatching,
-                "\(replica.id) has another entry \(entry.position) than somebody else"
+                "entry \(entry.position) of \(replica.id) differs from that of another replica"
             )
             let isNew = self.entries.updateValue(record, forKey: entry.position) == nil
             if isNew, case .membership(let membership) = entry.payload, entry.index > self.committedIndex {
@@ -192,7 +205,7 @@ package struct RaftChecker {
             self.require(
                 term == entry.term,
                 .stateMachineSafety,
-                "\(replica) applies \(entry.position), and \(term) is committed"
+                "\(replica) applied \(entry.position), but the committed entry has term \(term)"
             )
         }
     }
@@ -201,7 +214,11 @@ package struct RaftChecker {
     package mutating func saving(_ state: [UInt8], at index: LogIndex, of replica: ReplicaID) {
         let hash = state.stableHash
         let known = self.states[index, default: hash]
-        self.require(known == hash, .sameState, "\(replica) has another state at \(index) than somebody else")
+        self.require(
+            known == hash,
+            .sameState,
+            "the state of \(replica) at \(index) differs from that of another replica"
+        )
         self.states[index] = hash
     }
 
@@ -226,7 +243,7 @@ package struct RaftChecker {
             let disk = disks[Int(voter.node)]
             return disk.holds(position) || disk.hardState.repairFloor.map { $0.index >= position.index } ?? false
         }
-        self.require(isOnQuorum, .committedOnQuorum, "\(replica.id) commits \(position) in term \(replica.term)")
+        self.require(isOnQuorum, .committedOnQuorum, "\(replica.id) committed \(position) in term \(replica.term)")
     }
 
     private mutating func commit(_ index: LogIndex, _ term: Term, by replica: RaftReplica) {
@@ -234,13 +251,13 @@ package struct RaftChecker {
             self.require(
                 known == term,
                 .stateMachineSafety,
-                "\(replica.id) commits \(term).\(index), and \(known).\(index) is committed"
+                "\(replica.id) committed \(term).\(index), but \(known).\(index) was already committed"
             )
             return
         }
         guard index == self.committedIndex.next() else {
             let last = self.committedIndex
-            self.report(.stateMachineSafety, "\(replica.id) commits \(index) behind \(last)")
+            self.report(.stateMachineSafety, "\(replica.id) committed \(index) directly after \(last)")
             return
         }
         self.committed.append(Committed(term: term, leaderTerm: replica.term))
@@ -262,7 +279,7 @@ package struct RaftChecker {
         self.require(
             disk.holds(position),
             .matchIsHeld,
-            "\(leader.id) counts \(position) as held by \(follower), whose log ends at \(disk.lastPosition)"
+            "\(leader.id) assumes that \(follower) has stored \(position), but its log ends at \(disk.lastPosition)"
         )
     }
 
@@ -279,18 +296,22 @@ package struct RaftChecker {
                 hardState.term > message.term
                     || (hardState.term == message.term && hardState.votedFor == message.receiver),
                 .durableBeforeSent,
-                "\(replica.id) votes for \(message.receiver) in term \(message.term), and stored \(hardState)"
+                "\(replica.id) voted for \(message.receiver) in term \(message.term), but has stored \(hardState)"
             )
         case .appendAccepted(_, let index):
             let term = replica.term(at: index) ?? replica.snapshot.position.term
             let isDurable = index == .zero || disk.holds(LogPosition(term: term, index: index))
-            self.require(isDurable, .durableBeforeSent, "\(replica.id) accepts \(term).\(index), which isn't stored")
+            self.require(
+                isDurable,
+                .durableBeforeSent,
+                "\(replica.id) acknowledged \(term).\(index), which is not stored"
+            )
         case .preVote, .requestVote, .vote, .append, .appendRejected, .heartbeat, .heartbeatAnswer, .snapshotChunk,
             .snapshotProgress, .newerTerm, .timeoutNow:
             self.require(
                 hardState.term >= message.term,
                 .durableBeforeSent,
-                "\(replica.id) speaks of term \(message.term), and stored \(hardState.term)"
+                "\(replica.id) sent a message in term \(message.term), but has stored term \(hardState.term)"
             )
         }
         if case .requestPreVote = message.body { return }

@@ -166,7 +166,7 @@ extension RaftCluster {
             self.checker.require(
                 self.checker.committedTerm(at: position.index) == position.term,
                 .resolvedTruly,
-                "node \(node) says that \(position) is committed"
+                "node \(node) reports that \(position) is committed"
             )
         }
         guard let waiting = self.waiting.removeValue(forKey: id.rawValue) else { return }
@@ -191,7 +191,7 @@ extension RaftCluster {
             self.checker.require(
                 appliedIndex >= waiting.committedIndex,
                 .readsCommitted,
-                "node \(node) reads at \(appliedIndex), and \(waiting.committedIndex) was committed before"
+                "node \(node) served a read at \(appliedIndex), but \(waiting.committedIndex) was committed earlier"
             )
             self.answer(waiting, .answer(self.nodes[node].machine.answer(waiting.query)))
         }

@@ -41,7 +41,7 @@ extension RaftCluster {
             self.checker.require(
                 isSame,
                 .stableLeader,
-                "node \(leader.node) led term \(leader.term), now \(self.describeNodes())"
+                "node \(leader.node) was the leader of term \(leader.term); the nodes are now \(self.describeNodes())"
             )
             if self.swarm.leavesBridge && !healing.isBridged { self.leaveBridge(of: leader.node) }
             if self.queue.now - healing.leaderSince >= Self.stableTime { self.isOver = true }
@@ -122,7 +122,7 @@ extension RaftCluster {
         self.network.cut(from: other, to: node)
         self.healing?.isBridged = true
         self.healing?.leaderSince = self.queue.now
-        self.log("nodes \(node) and \(other) stay apart")
+        self.log("nodes \(node) and \(other) remain partitioned")
     }
 
     // MARK: Progress

@@ -15,7 +15,7 @@ extension RaftCluster {
         self.nodes[node].appliedIndex = .zero
         self.nodes[node].outcomes = [:]
         guard let recovered = self.disks[node].recover() else {
-            self.log("node \(node) can't read its disk")
+            self.log("node \(node) cannot read its disk")
             self.coverage.unreadableStarts += 1
             self.queue.schedule(.restart(node: node, epoch: self.nodes[node].epoch), at: self.queue.now + 50_000)
             return
@@ -23,7 +23,7 @@ extension RaftCluster {
         if let snapshot = self.disks[node].snapshot, snapshot.metadata.position.index > .zero {
             let isRestored = self.nodes[node].machine.restore(snapshot.bytes)
             self.nodes[node].appliedIndex = snapshot.metadata.position.index
-            self.checker.require(isRestored, .stateMachineSafety, "node \(node) can't read its own snapshot")
+            self.checker.require(isRestored, .stateMachineSafety, "node \(node) cannot read its own snapshot")
         }
         if recovered.damagedEnd != nil { self.coverage.repairs += 1 }
         let replica = RaftReplica(
@@ -45,7 +45,7 @@ extension RaftCluster {
     /// `losesPower` selects whether the whole machine stops or only the process.
     func crash(_ node: Int, losesPower: Bool = true) {
         guard self.nodes[node].replica != nil else { return }
-        self.log("node \(node) \(losesPower ? "crashes" : "ends")")
+        self.log("node \(node) \(losesPower ? "crashes" : "exits")")
         self.coverage.crashes += 1
         self.nodes[node].epoch += 1
         self.nodes[node].replica = nil
@@ -193,7 +193,7 @@ extension RaftCluster {
             self.checker.require(
                 entry.index == expected,
                 .stateMachineSafety,
-                "node \(node) applies \(entry.index), and \(expected) would be next"
+                "node \(node) applied \(entry.index), but expected \(expected)"
             )
             var command: [UInt8]?
             if case .command(let bytes) = entry.payload { command = bytes }
@@ -207,7 +207,7 @@ extension RaftCluster {
         self.checker.require(
             self.nodes[node].appliedIndex == metadata.position.index,
             .stateMachineSafety,
-            "node \(node) saves \(metadata.position) with the state of \(self.nodes[node].appliedIndex)"
+            "node \(node) saved snapshot \(metadata.position) with the state at \(self.nodes[node].appliedIndex)"
         )
         let bytes = self.nodes[node].machine.encoded
         self.checker.saving(bytes, at: metadata.position.index, of: self.nodes[node].id)
@@ -242,13 +242,16 @@ extension RaftCluster {
         self.checker.require(
             metadata.position.index > self.nodes[node].appliedIndex,
             .stateMachineSafety,
-            "node \(node) goes back from \(self.nodes[node].appliedIndex) to \(metadata.position)"
+            "node \(node) reverted from \(self.nodes[node].appliedIndex) to \(metadata.position)"
         )
         let isComplete = bytes.count == metadata.byteCount
         // A new machine discards the service's local measurements, so the service takes them again.
         var machine = self.workload.makeMachine()
         guard isComplete, machine.restore(bytes) else {
-            self.checker.report(.stateMachineSafety, "node \(node) got \(bytes.count) bytes as \(metadata)")
+            self.checker.report(
+                .stateMachineSafety,
+                "node \(node) received \(bytes.count) bytes for snapshot \(metadata)"
+            )
             return
         }
         self.nodes[node].machine = machine

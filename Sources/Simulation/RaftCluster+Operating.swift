@@ -20,7 +20,7 @@ extension RaftCluster {
             let target = self.target(from: membership, leader: self.nodes[node].id)
         else { return }
         self.waitingCount += 1
-        self.log("operator asks \(node) for \(target)")
+        self.log("operator asks node \(node) for membership \(target)")
         let before = self.nodes[node].replica?.membershipIndex
         self.step(node, .changeMembership(ProposalID(rawValue: self.waitingCount), target: target))
         guard self.nodes[node].replica?.membershipIndex != before else { return }

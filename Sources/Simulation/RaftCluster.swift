@@ -177,7 +177,7 @@ package final class RaftCluster {
         }
         self.coverage.events = count
         if !self.isOver && self.checker.violation == nil {
-            self.checker.report(.liveness, "the run isn't over after \(count) events")
+            self.checker.report(.liveness, "the run did not finish within \(count) events")
         }
     }
 

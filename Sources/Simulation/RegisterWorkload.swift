@@ -76,7 +76,7 @@ struct RegisterWorkload: SimulatedWorkload {
         switch LinearizabilityChecker(stepLimit: Self.searchSteps).check(self.history) {
         case .linearizable: .right
         case .notLinearizable(let part):
-            .wrong("no order explains\n\(part.map(\.description).joined(separator: "\n"))")
+            .wrong("no linearization exists for\n\(part.map(\.description).joined(separator: "\n"))")
         case .unknown: .unknown
         }
     }

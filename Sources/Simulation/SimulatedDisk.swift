@@ -185,7 +185,7 @@ package final class SimulatedDisk: Disk {
             if let failure = state.failure { throw failure }
             if let left = state.callsLeft {
                 guard left > 0 else {
-                    throw EnvironmentError("use the disk", reason: .other(code: 5), detail: "the power is gone")
+                    throw EnvironmentError("use the disk", reason: .other(code: 5), detail: "the power has failed")
                 }
                 state.callsLeft = left - 1
             }
@@ -231,7 +231,7 @@ package final class SimulatedDisk: Disk {
         throw EnvironmentError(
             "create a file in '\(directory)'",
             reason: .notPermitted,
-            detail: "files here have names"
+            detail: "unnamed files are not supported"
         )
     }
 

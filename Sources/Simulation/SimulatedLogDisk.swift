@@ -84,7 +84,7 @@ package struct SimulatedLogDisk {
         do {
             return try body()
         } catch {
-            preconditionFailure("the storage fails: \(error)")
+            preconditionFailure("unexpected storage failure: \(error)")
         }
     }
 
@@ -95,7 +95,7 @@ package struct SimulatedLogDisk {
         do {
             return try body()
         } catch {
-            precondition(self.isUnreadable, "the storage fails: \(error)")
+            precondition(self.isUnreadable, "unexpected storage failure: \(error)")
             self.store = nil
             return nil
         }
@@ -147,7 +147,7 @@ package struct SimulatedLogDisk {
 
     private mutating func truncate(from index: LogIndex) {
         let kept = self.baseIndex.distance(to: index) - 1
-        precondition(kept >= 0 && kept <= self.entries.count, "a log has no gaps")
+        precondition(kept >= 0 && kept <= self.entries.count, "a log must not have gaps")
         self.entries.removeSubrange(kept...)
     }
 

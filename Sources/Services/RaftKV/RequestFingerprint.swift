@@ -9,7 +9,7 @@ package struct RequestFingerprint: Hashable, Sendable {
     private static let digestBytesLimit = 64
 
     package init(key: IdempotencyKey, digest: [UInt8]) {
-        precondition(digest.count <= Self.digestBytesLimit, "a longer digest could not be read")
+        precondition(digest.count <= Self.digestBytesLimit, "the digest is too long to be decoded")
         self.key = key
         self.digest = digest
     }

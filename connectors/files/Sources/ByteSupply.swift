@@ -41,7 +41,7 @@ extension ByteSupply where Self: ~Copyable {
             let wanted = Int(min(Int64(buffer.count), position - self.position))
             let count = try unsafe self.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[0..<wanted]))
             guard count == wanted else {
-                throw ConnectorError.changed(path, "ends at decompressed byte \(self.position) by now")
+                throw ConnectorError.changed(path, "shrank to \(self.position) decompressed bytes")
             }
         }
     }

@@ -23,7 +23,7 @@ struct CompressedSupply: ByteSupply, ~Copyable {
         do throws(CompressionError) {
             self.decompressor = try StreamDecompressor(format)
         } catch {
-            throw ConnectorError(.external, retry: .never, "can't read '\(file.path)': \(error); free some memory")
+            throw ConnectorError(.external, retry: .never, "cannot read '\(file.path)': \(error); free some memory")
         }
         let size = status.map { max(64, Int($0.size)) } ?? Self.inputLimit
         unsafe self.input = .allocate(byteCount: min(Self.inputLimit, size), alignment: 64)
@@ -37,7 +37,7 @@ struct CompressedSupply: ByteSupply, ~Copyable {
 
     /// Returns the first decompressed bytes without consuming them.
     mutating func peek(_ count: Int) throws(ConnectorError) -> [UInt8] {
-        precondition(self.position == 0 && self.peeked.isEmpty, "nothing was read")
+        precondition(self.position == 0 && self.peeked.isEmpty, "peek must precede the first read")
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 64)
         defer { unsafe buffer.deallocate() }
         let known = try unsafe self.decompress(into: buffer)
@@ -106,8 +106,10 @@ struct CompressedSupply: ByteSupply, ~Copyable {
     private func failure(_ error: CompressionError) -> ConnectorError {
         let format = self.decompressor.format.rawValue
         var advice = "fetch the file again or check it with '\(format) --test'"
-        if case .needsMemory = error { advice = "unpack it with '\(format) -d', or compress it with a smaller window" }
-        var message = "can't decompress '\(self.file.path)' (\(format)): \(error)"
+        if case .needsMemory = error {
+            advice = "decompress it with '\(format) -d', or compress it with a smaller window"
+        }
+        var message = "cannot decompress '\(self.file.path)' (\(format)): \(error)"
         if case .unsupported = error {} else { message += "; \(advice)" }
         return ConnectorError(.user, retry: .never, message, cause: error)
     }

@@ -122,7 +122,7 @@ final class DatedStreamWriter: StreamWriter {
             let result = unsafe records.withRecord(index) { _, value, time in
                 Result { () throws(ConnectorError) in
                     guard let time, let value = unsafe value else {
-                        let message = "a record without an event time belongs into no dated directory"
+                        let message = "cannot write a record without an event time to a dated directory"
                         throw ConnectorError(.user, retry: .never, message)
                     }
                     try unsafe self.part(self.directories.number(of: time)).write(value)

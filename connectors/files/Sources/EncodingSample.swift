@@ -93,10 +93,10 @@ extension FilesSource {
         guard let first else { return nil }
         let digits = String(first.finding.byte, radix: 16, uppercase: true)
         let place = first.finding.line.map { "in line \($0)" } ?? "at byte \(first.finding.offset)"
-        let others = count > 1 ? ", and neither are \(count - 1) of the others that were looked at" : ""
+        let others = count > 1 ? ", and neither are \(count - 1) of the other sampled files" : ""
         return
-            "'\(first.path)' isn't in UTF-8 (byte \(digits) \(place))\(others); say in which encoding it is, such as "
-            + ":encoding \"windows-1252\", or letters beyond ASCII come out wrong"
+            "'\(first.path)' is not valid UTF-8 (byte \(digits) \(place))\(others); specify the encoding, such as "
+            + ":encoding \"windows-1252\", or non-ASCII characters will be garbled"
     }
 }
 

@@ -159,11 +159,11 @@ struct FileFinder {
         let others =
             switch self.aliasCount {
             case ...1: ""
-            case 2: ", and so does one other name of a file"
-            default: ", and so do \(self.aliasCount - 1) other names of files"
+            case 2: ", and one other duplicate name was found"
+            default: ", and \(self.aliasCount - 1) other duplicate names were found"
             }
         self.remarks.append(
-            "'\(alias.name)' stands for the file that is found as '\(alias.first)' too\(others); each file is read once"
+            "'\(alias.name)' is the same file as '\(alias.first)'\(others); each file is read once"
         )
     }
 
@@ -173,8 +173,8 @@ struct FileFinder {
         let count = self.passedOver.count
         let directories = count == 1 ? "the directory '\(directory)'" : "\(count) directories such as '\(directory)'"
         self.remarks.append(
-            "'\(pattern)' matches \(directories), which \(count == 1 ? "is" : "are") passed over; say :recursive true "
-                + "to read the files below, or :recursive false to read none without this warning"
+            "'\(pattern)' matches \(directories), which \(count == 1 ? "is" : "are") skipped; set :recursive true to "
+                + "read the files inside, or :recursive false to suppress this warning"
         )
     }
 
@@ -268,15 +268,15 @@ struct FileFinder {
         case .pipe where isNamed:
             guard self.readsPipes else {
                 let message =
-                    "can't read '\(path)': it is a pipe, which only `weir run` can read, without --processes and without "
-                    + ":follow; leave those out, or write its content to a file first"
+                    "cannot read '\(path)': it is a pipe, which only `weir run` can read, and only without --processes "
+                    + "and :follow; remove those options, or write its content to a file first"
                 throw ConnectorError(.user, retry: .never, message)
             }
             try self.add(status, as: path)
         case .symbolicLink, .pipe, .other:
             // Sockets and pipes inside a directory are skipped, but naming one explicitly is an error.
             guard isNamed else { return }
-            let message = "can't read '\(path)': it is neither a file nor a directory; name a regular file"
+            let message = "cannot read '\(path)': it is neither a file nor a directory; name a regular file"
             throw ConnectorError(.user, retry: .never, message)
         }
     }
@@ -349,7 +349,7 @@ extension FileFinder {
         do {
             return try FileStatus.ifExists(path, followsLinks: followsLinks)
         } catch {
-            throw error.error("look at '\(path)'")
+            throw error.error("access '\(path)'")
         }
     }
 
@@ -368,32 +368,35 @@ extension FileFinder {
         let names = listing.names.filter(isWanted)
         if let name = names.first(where: { listing.unsayable.contains($0) }) {
             let path = Self.join(directory, name)
-            let message = "can't read '\(path)': its name isn't UTF-8; rename it, or match others only"
+            let message =
+                "cannot read '\(path)': its name is not valid UTF-8; rename it, or use a pattern that excludes it"
             throw ConnectorError(.user, retry: .never, message)
         }
         return names
     }
 
     private static func tooDeep(_ path: String) -> ConnectorError {
-        let message = "can't list '\(path)': directories lie more than \(self.depthLimit) deep; name a deeper one"
+        let message =
+            "cannot list '\(path)': directories are nested more than \(self.depthLimit) levels deep; specify a deeper "
+            + "directory"
         return ConnectorError(.user, retry: .never, message)
     }
 
     private static func tooMany(_ path: String) -> ConnectorError {
-        let message = "can't read '\(path)': the source has more than \(self.fileLimit) files; use several jobs"
+        let message = "cannot read '\(path)': the source has more than \(self.fileLimit) files; use several jobs"
         return ConnectorError(.user, retry: .never, message)
     }
 
     private func nothingFound(_ pattern: String) -> String {
         if let directory = self.emptyDirectories.first {
-            let which = directory == Self.normalised(pattern) ? "" : ", which '\(pattern)' names,"
-            let below = self.isRecursive == false ? " of its own, and :recursive false leaves out those below it" : ""
+            let which = directory == Self.normalised(pattern) ? "" : ", which '\(pattern)' matches,"
+            let below = self.isRecursive == false ? " of its own, and :recursive false excludes its subdirectories" : ""
             return
-                "can't read '\(directory)': the directory\(which) holds no files\(below); names that begin with . or _ "
-                + "don't count; put files there, or name another directory"
+                "cannot read '\(directory)': the directory\(which) contains no files\(below); names that start with . "
+                + "or _ are ignored; add files, or specify another directory"
         } else if let directory = self.passedOver.first {
-            return "no file matches '\(pattern)', only directories (such as '\(directory)'); "
-                + "write '\(pattern)/*' for the files in them, or say :recursive true"
+            return "no file matches '\(pattern)', only directories (such as '\(directory)'); use '\(pattern)/*' for "
+                + "the files in them, or set :recursive true"
         }
         return "no file matches '\(pattern)': \(Self.nearest(to: pattern)); check the path"
     }
@@ -408,7 +411,7 @@ extension FileFinder {
             // An inaccessible path is treated as missing.
             guard (try? FileStatus(of: next))?.kind == .directory else {
                 return
-                    "'\(next)' isn't a directory; the nearest existing one is '\(directory.isEmpty ? "." : directory)'"
+                    "'\(next)' is not a directory; the nearest existing one is '\(directory.isEmpty ? "." : directory)'"
             }
             directory = next
         }
@@ -416,6 +419,6 @@ extension FileFinder {
         if let names = try? DirectoryListing.ifExists(shown)?.names, names.isEmpty {
             return "the directory '\(shown)' is empty"
         }
-        return "the directory '\(shown)' has nothing of that name"
+        return "the directory '\(shown)' has no matching entry"
     }
 }

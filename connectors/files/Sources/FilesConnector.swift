@@ -8,7 +8,7 @@ public struct FilesConnector: ConnectorFactory {
     public let declarations = [
         Self.files(
             as: .batchSource,
-            follow: .refused("a job that ends can't follow files; leave it out, or write define-streaming-job")
+            follow: .refused("a batch job cannot follow files; remove the option, or use define-streaming-job")
         ),
         Self.files(as: .streamSource, follow: .boolean),
         ConnectorDeclaration(
@@ -22,7 +22,7 @@ public struct FilesConnector: ConnectorFactory {
                 OptionDeclaration.sorted,
                 OptionDeclaration(
                     "directories",
-                    .refused("it is for streams, whose records have event times; leave it out")
+                    .refused("it applies only to streams, whose records have event times; remove the option")
                 ),
             ]
         ),
@@ -30,7 +30,7 @@ public struct FilesConnector: ConnectorFactory {
             as: .streamSink,
             options: [
                 OptionDeclaration("directories", .word(DatedDirectories.allCases.map(\.rawValue))),
-                OptionDeclaration("sorted", .refused("only a job that ends can sort its output; leave it out")),
+                OptionDeclaration("sorted", .refused("only a batch job can sort its output; remove the option")),
             ]
         ),
     ]
@@ -90,7 +90,9 @@ public struct FilesConnector: ConnectorFactory {
             )
         }
         guard call.text("format") != "bytes" else {
-            throw call.error("with :format 'bytes a file is one record, and one that grows is never whole; read lines")
+            throw call.error(
+                "with :format 'bytes each file is one record, so a growing file is never complete; read lines instead"
+            )
         }
         return FollowingSource(
             patterns: patterns,

@@ -31,7 +31,7 @@ public struct FilesSource: Source {
         targetBytes: Int64,
         noting note: (String) -> Void
     ) throws(ConnectorError) -> [Split] {
-        precondition(targetBytes > 0, "a split needs at least a byte")
+        precondition(targetBytes > 0, "the target size of a split must be at least one byte")
         let found = try FileFinder.find(self.patterns, isRecursive: self.isRecursive, readsPipes: self.readsPipes)
         for remark in found.remarks { note(remark) }
         if let remark = self.encodingRemark(on: found.files, framing: framing) { note(remark) }

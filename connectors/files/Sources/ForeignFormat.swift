@@ -79,14 +79,14 @@ enum ForeignFormat: CaseIterable {
         case .pdf: "a PDF document"
         case .oldOffice: "an old Office document (such as xls)"
         case .compress: "compressed with 'compress'"
-        case .lzma: "compressed with the old lzma"
+        case .lzma: "compressed in the legacy lzma format"
         case .lzip: "compressed with lzip"
         case .lzop: "compressed with lzop"
-        case .legacyLz4: "compressed in the legacy format of lz4"
+        case .legacyLz4: "compressed in the legacy lz4 format"
         case .zlib: "compressed with zlib (deflate)"
         case .snappy: "compressed with snappy"
         case .image: "an image"
-        case .program: "a program"
+        case .program: "an executable"
         }
     }
 
@@ -95,21 +95,21 @@ enum ForeignFormat: CaseIterable {
     /// `name` is the file name, quoted for a shell.
     private func advice(_ name: String) -> String {
         switch self {
-        case .tar: "unpack it with `tar xf \(name)` and name the files that come out"
-        case .spreadsheet: "make CSV of it with `xlsx2csv \(name)`, or save it as CSV"
-        case .openDocument: "make CSV of it with `libreoffice --headless --convert-to csv \(name)`"
+        case .tar: "unpack it with `tar xf \(name)` and read the extracted files"
+        case .spreadsheet: "convert it to CSV with `xlsx2csv \(name)`, or save it as CSV"
+        case .openDocument: "convert it to CSV with `libreoffice --headless --convert-to csv \(name)`"
         case .zip: "unpack it with `unzip \(name)`, or pipe it with `unzip -p \(name)` into a job that reads (stdin)"
         case .sevenZip: "unpack it with `7z x \(name)`"
         case .rar: "unpack it with `unrar x \(name)`"
-        case .parquet: "make JSON of it with `duckdb -c \"COPY (FROM \(name)) TO 'out.json'\"`"
-        case .orc: "make JSON of it with `orc-contents \(name)`"
-        case .avro: "make JSON of it with `avro-tools tojson \(name)`"
-        case .arrow: "make CSV of it, with pyarrow or DuckDB"
-        case .sequenceFile: "make text of it with `hadoop fs -text \(name)`"
-        case .hdf5: "make CSV of it, with pandas or `h5dump \(name)`"
-        case .sqlite: "make CSV of a table with `sqlite3 -csv -header \(name) 'SELECT * FROM …'`"
-        case .pdf: "make text of it with `pdftotext -layout \(name)`"
-        case .oldOffice: "make CSV of it with `libreoffice --headless --convert-to csv \(name)`"
+        case .parquet: "convert it to JSON with `duckdb -c \"COPY (FROM \(name)) TO 'out.json'\"`"
+        case .orc: "convert it to JSON with `orc-contents \(name)`"
+        case .avro: "convert it to JSON with `avro-tools tojson \(name)`"
+        case .arrow: "convert it to CSV with pyarrow or DuckDB"
+        case .sequenceFile: "convert it to text with `hadoop fs -text \(name)`"
+        case .hdf5: "convert it to CSV with pandas or `h5dump \(name)`"
+        case .sqlite: "export a table as CSV with `sqlite3 -csv -header \(name) 'SELECT * FROM …'`"
+        case .pdf: "convert it to text with `pdftotext -layout \(name)`"
+        case .oldOffice: "convert it to CSV with `libreoffice --headless --convert-to csv \(name)`"
         case .compress: "unpack it with `uncompress \(name)`"
         case .lzma: "unpack it with `xz -d \(name)`"
         case .lzip: "unpack it with `lzip -d \(name)`"
@@ -119,7 +119,7 @@ enum ForeignFormat: CaseIterable {
             "unpack it with `python3 -c 'import sys, zlib; sys.stdout.buffer.write(zlib.decompress("
                 + "sys.stdin.buffer.read()))' < \(name) > unpacked`"
         case .snappy: "unpack it with `snzip -d \(name)`"
-        case .image, .program: "name files of text, or read it as a whole with :format 'bytes"
+        case .image, .program: "specify text files, or read the whole file with :format 'bytes"
         }
     }
 
@@ -129,7 +129,7 @@ enum ForeignFormat: CaseIterable {
     func error(_ path: String, in compression: String?) -> ConnectorError {
         let packed = compression.map { " (within \($0))" } ?? ""
         let name = "'" + path.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#) + "'"
-        let message = "can't read '\(path)' as text: it is \(self.noun)\(packed); \(self.advice(name))"
+        let message = "cannot read '\(path)' as text: it is \(self.noun)\(packed); \(self.advice(name))"
         return ConnectorError(.user, retry: .never, message)
     }
 }

@@ -19,7 +19,8 @@ enum NamedPipe {
             if Self.isStandardInput(identity) { try StandardInput.take(for: "an earlier reader of '\(path)'") }
             guard Self.opened.withLock({ $0.insert(identity).inserted }) else {
                 let message =
-                    "can't read '\(path)' a second time: it is a pipe; write its content to a file first, and read that"
+                    "cannot read '\(path)' a second time: it is a pipe; write its content to a file first, and read "
+                    + "that"
                 throw ConnectorError(.user, retry: .never, message)
             }
         }

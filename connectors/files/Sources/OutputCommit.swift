@@ -45,8 +45,8 @@ struct OutputCommit {
     private func checkNamesAreFree() throws(ConnectorError) {
         for name in self.parts.map(self.finalName) where try OutputDirectory.status(self.directory.file(name)) != nil {
             let message =
-                "can't write to '\(self.directory.path)': somebody has put '\(name)' there since the run began; run it "
-                + "again into a directory of its own"
+                "cannot write to '\(self.directory.path)': '\(name)' was created there after the run started; run the "
+                + "job again with a directory of its own"
             throw ConnectorError(.user, retry: .never, message)
         }
     }

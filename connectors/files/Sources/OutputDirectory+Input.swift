@@ -19,8 +19,8 @@ extension OutputDirectory {
             let isLinkedInside = status.kind == .symbolicLink && Self.realPath(file)?.hasPrefix(prefix) == true
             guard isInside || isLinkedInside else { continue }
             let message =
-                "can't overwrite '\(self.path)': the job reads '\(file)', which lies there and would be removed; "
-                + "choose another directory for the output, or another input"
+                "cannot overwrite '\(self.path)': the job reads '\(file)', which is inside it and would be removed; "
+                + "choose another output directory or another input"
             throw ConnectorError(.user, retry: .never, message)
         }
     }
@@ -31,8 +31,8 @@ extension OutputDirectory {
         for stage in try self.names() where stage.hasPrefix(Self.stagePrefix) {
             for name in [Self.commitName, Self.undoneName] where try Self.status(self.file("\(stage)/\(name)")) != nil {
                 let message =
-                    "can't read '\(self.path)': a job gives the part files there their names, or was interrupted while it "
-                    + "did, and some are missing; wait for its end, or run it again"
+                    "cannot read '\(self.path)': some part files are missing, because a job is committing its output "
+                    + "there or was interrupted while committing; wait for that job to finish, or run it again"
                 throw ConnectorError(.user, retry: .never, message)
             }
         }

@@ -58,7 +58,8 @@ struct OutputDirectory {
             current = String(current[..<slash])
         }
         if missing.isEmpty, try Self.status(self.path)?.kind != .directory {
-            let message = "can't write to '\(self.path)': it is a file; name a directory that is empty or doesn't exist"
+            let message =
+                "cannot write to '\(self.path)': it is a file; specify a directory that is empty or does not exist"
             throw ConnectorError(.user, retry: .never, message)
         }
         var created: [String] = []
@@ -182,11 +183,11 @@ struct OutputDirectory {
         let isOurs = isOurs || stageName?.hasPrefix("\(Self.stagePrefix)\(getpid())-") == true
         let message =
             isOurs
-            ? "another job of this program, or this job's other sink, is writing there; give each its own directory, "
-                + "or wait for the other job's end before this one is submitted"
-            : "another run is writing there\(stageName.map { " ('\($0)')" } ?? ""); wait for its end, or choose "
+            ? "another job of this program, or another sink of this job, is writing there; give each its own "
+                + "directory, or wait for the other job to finish before submitting this one"
+            : "another run is writing there\(stageName.map { " ('\($0)')" } ?? ""); wait for it to finish, or choose "
                 + "another directory"
-        return ConnectorError(.user, retry: .never, "can't write to '\(self.path)': \(message)")
+        return ConnectorError(.user, retry: .never, "cannot write to '\(self.path)': \(message)")
     }
 
     /// Locks a leftover staging directory.
@@ -197,7 +198,7 @@ struct OutputDirectory {
             return try RunLock.take(stage, creates: false)
         } catch {
             if error.isAbsence { return nil }
-            throw error.error("lock '\(stage)', which another run left")
+            throw error.error("lock '\(stage)', which was left by another run")
         }
     }
 
@@ -280,19 +281,19 @@ struct OutputDirectory {
         guard replacesOutput else {
             let message =
                 isOurs
-                ? "can't write to '\(self.path)': the directory isn't empty (\(shown)), since a job of this program has "
-                    + "written there already; give each its own, submit it once, or say :overwrite true to keep the last "
-                    + "output only"
-                : "can't write to '\(self.path)': the directory isn't empty (\(shown)); choose another one, remove it, "
-                    + "or say :overwrite true"
+                ? "cannot write to '\(self.path)': the directory is not empty (\(shown)), because a job of this "
+                    + "program has already written there; give each job its own directory, submit the job only once, "
+                    + "or set :overwrite true to keep only the last output"
+                : "cannot write to '\(self.path)': the directory is not empty (\(shown)); choose another one, remove "
+                    + "it, or set :overwrite true"
             throw ConnectorError(.user, retry: .never, message)
         }
         for name in names where !name.hasPrefix(".") && !dated.contains(name) {
             let isDirectory = try Self.status(self.file(name), followsLinks: false)?.kind == .directory
             guard isDirectory || !Self.isOutput(name) else { continue }
             let message =
-                "can't overwrite '\(self.path)': it holds \(isDirectory ? "the directory " : "")'\(name)', which no job "
-                + "wrote; remove that yourself or choose another directory"
+                "cannot overwrite '\(self.path)': it contains \(isDirectory ? "the directory " : "")'\(name)', which "
+                + "is not job output; remove it manually or choose another directory"
             throw ConnectorError(.user, retry: .never, message)
         }
     }
@@ -335,7 +336,7 @@ struct OutputDirectory {
         do {
             return try FileStatus.ifExists(path, followsLinks: followsLinks)
         } catch {
-            throw error.error("look at '\(path)'")
+            throw error.error("access '\(path)'")
         }
     }
 

@@ -82,7 +82,7 @@ final class PartWriter: SinkWriter {
         do {
             try unsafe self.file.write(bytes)
         } catch {
-            throw error.error("write \(bytes.count) bytes to '\(self.file.path)' (\(self.bytes) are written)")
+            throw error.error("write \(bytes.count) bytes to '\(self.file.path)' (\(self.bytes) already written)")
         }
         self.bytes += Int64(bytes.count)
     }
@@ -100,7 +100,7 @@ private final class PartCompressor {
         do throws(CompressionError) {
             self.stream = try ZstdStreamCompressor()
         } catch {
-            throw ConnectorError(.external, retry: .never, "can't compress '\(path)': \(error); free some memory")
+            throw ConnectorError(.external, retry: .never, "cannot compress '\(path)': \(error); free some memory")
         }
         unsafe self.output = .allocate(byteCount: 128 * 1_024, alignment: 64)
     }
@@ -142,6 +142,6 @@ private final class PartCompressor {
     }
 
     private func failure(_ error: CompressionError) -> ConnectorError {
-        ConnectorError(.internal, retry: .never, "can't compress '\(self.path)': \(error)", cause: error)
+        ConnectorError(.internal, retry: .never, "cannot compress '\(self.path)': \(error)", cause: error)
     }
 }

@@ -86,7 +86,11 @@ public final class PathSink: Sink {
 
     public func joined(by ticket: String) throws(ConnectorError) -> (any Sink)? {
         guard ticket.hasPrefix(OutputDirectory.stagePrefix), !ticket.contains("/") else {
-            throw ConnectorError(.internal, retry: .never, "'\(ticket)' names no run that writes to '\(self.path)'")
+            throw ConnectorError(
+                .internal,
+                retry: .never,
+                "'\(ticket)' does not identify a run that writes to '\(self.path)'"
+            )
         }
         // The name is unique, so a process that can see it shares the file system.
         guard try OutputDirectory.status(FileFinder.join(self.path, ticket)) != nil else { return nil }
@@ -106,7 +110,7 @@ public final class PathSink: Sink {
 
     public func prepare() throws(ConnectorError) {
         try self.state.withLock { state throws(ConnectorError) in
-            precondition(state.lock == nil, "a sink is prepared once")
+            precondition(state.lock == nil, "a sink must be prepared only once")
             let output = self.directory
             state.createdDirectories = try output.create(isDurable: self.options.isDurable)
             state.claim = OutputClaims.claim(self.path)

@@ -37,8 +37,8 @@ final class PipeReader: StreamReader {
     static func checkIsPlain(_ encoding: TextEncoding?, of name: String) throws(ConnectorError) {
         guard encoding?.isPlain == false else { return }
         let message =
-            "can't read \(name) of a stream in another encoding; convert it on the way, as in "
-            + "`… | iconv -f windows-1252 -t utf-8 | weir run job.fl`, and leave :encoding out"
+            "cannot read \(name) as a stream in an encoding other than UTF-8; convert it in the pipeline, as in `… | "
+            + "iconv -f windows-1252 -t utf-8 | weir run job.fl`, and remove :encoding"
         throw ConnectorError(.user, retry: .never, message)
     }
 
@@ -96,8 +96,8 @@ final class PipeReader: StreamReader {
         guard let index = unsafe EncodingSample.firstInvalid(in: bytes, isCutBefore: true) else { return }
         let digits = String(unsafe bytes[index], radix: 16, uppercase: true)
         self.warning =
-            "\(self.name) isn't in UTF-8 (byte \(digits)): letters beyond ASCII come out wrong; convert it on the way, as "
-            + "in `… | iconv -f windows-1252 -t utf-8 | weir run job.fl`"
+            "\(self.name) is not valid UTF-8 (byte \(digits)), so non-ASCII characters will be garbled; convert it in "
+            + "the pipeline, as in `… | iconv -f windows-1252 -t utf-8 | weir run job.fl`"
     }
 
     private static func hasSomething(_ pipe: Int32) -> Bool {
@@ -112,10 +112,11 @@ final class PipeReader: StreamReader {
         case .plain: return
         case .foreign(let format): throw format.error(self.name, in: nil)
         case .compressed(let format):
-            advice = "it is compressed; unpack it on the way, as in `… | \(format.rawValue) -dc"
-        case .encoded: advice = "it is UTF-16 or UTF-32; convert it on the way, as in `… | iconv -f utf-16 -t utf-8"
+            advice = "it is compressed; decompress it in the pipeline, as in `… | \(format.rawValue) -dc"
+        case .encoded:
+            advice = "it is UTF-16 or UTF-32; convert it in the pipeline, as in `… | iconv -f utf-16 -t utf-8"
         }
-        let message = "can't read \(self.name) of a stream: \(advice) | weir run job.fl`"
+        let message = "cannot read \(self.name) as a stream: \(advice) | weir run job.fl`"
         throw ConnectorError(.user, retry: .never, message)
     }
 

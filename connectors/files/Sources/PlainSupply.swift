@@ -89,7 +89,7 @@ struct PlainSupply: ByteSupply, ~Copyable {
                 throw error.error("read '\(self.file.path)' at byte \(offset + Int64(filled))")
             }
             guard count > 0 else {
-                throw ConnectorError.changed(self.file.path, "ends at byte \(offset + Int64(filled)) by now")
+                throw ConnectorError.changed(self.file.path, "shrank to \(offset + Int64(filled)) bytes")
             }
             filled += count
         }
@@ -104,20 +104,22 @@ extension OpenFile {
         do {
             now = try self.status()
         } catch {
-            throw error.error("look at '\(self.path)' again")
+            throw error.error("recheck '\(self.path)'")
         }
         if now.size < status.size {
             throw ConnectorError.changed(self.path, "shrank from \(status.size) to \(now.size) bytes")
         }
         if now.size == status.size && now.modifiedNanoseconds != status.modifiedNanoseconds {
-            throw ConnectorError.changed(self.path, "was written to")
+            throw ConnectorError.changed(self.path, "was modified")
         }
     }
 }
 
 extension ConnectorError {
     static func changed(_ path: String, _ what: String, file: String = #fileID, line: Int = #line) -> ConnectorError {
-        let message = "can't read '\(path)': the file \(what) while it was read; run the job when nobody changes it"
+        let message =
+            "cannot read '\(path)': the file \(what) while it was being read; run the job when no other process is "
+            + "modifying it"
         return ConnectorError(.external, retry: .never, message, file: file, line: line)
     }
 }

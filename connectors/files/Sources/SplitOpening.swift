@@ -32,7 +32,7 @@ struct SplitOpening {
         // A compressed file is one split, whose positions are not file offsets.
         let listed = self.split.end ?? (self.split.start == 0 ? self.split.weightBytes : 0)
         if status.size < listed {
-            throw ConnectorError.changed(self.path, "shrank below \(listed) bytes after it was listed")
+            throw ConnectorError.changed(self.path, "shrank below its listed size of \(listed) bytes")
         }
         if hasOldLineEnds, !isUnsized {
             let supply = PlainSupply(file, status: status, start: 0, end: status.size)
@@ -118,8 +118,8 @@ struct SplitOpening {
             return try self.reader(ConvertedSupply(supply, encoding.makeConverter(for: self.path)))
         case .compressed(let inner):
             let message =
-                "can't read '\(self.path)' as text: it is compressed twice (\(inner.rawValue) within \(format.rawValue)); "
-                + "unpack it once with `\(format.rawValue) -dc < '\(self.path)' > unpacked`"
+                "cannot read '\(self.path)' as text: it is compressed twice (\(inner.rawValue) within "
+                + "\(format.rawValue)); remove one layer with `\(format.rawValue) -dc < '\(self.path)' > unpacked`"
             throw ConnectorError(.user, retry: .never, message)
         case .plain: return try self.reader(supply)
         }

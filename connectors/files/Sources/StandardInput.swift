@@ -19,16 +19,16 @@ public enum StandardInput {
         }
         guard let holder else { return }
         let message =
-            "can't read \(self.name) a second time: \(holder) has read it; write it to a file first, and read that with "
-            + "(distributed-files …)"
+            "cannot read \(self.name) a second time: \(holder) has already read it; write it to a file first, and read "
+            + "that with (distributed-files …)"
         throw ConnectorError(.user, retry: .never, message)
     }
 
     static func checkIsPiped() throws(ConnectorError) {
         guard isatty(STDIN_FILENO) == 1 else { return }
         let message =
-            "can't read \(self.name): it is a terminal; pipe something into the job, as in "
-            + "`cat in.txt | weir run job.fl`, or `weir run job.fl < in.txt`"
+            "cannot read \(self.name): it is a terminal; pipe input into the job, as in `cat in.txt | weir run "
+            + "job.fl`, or `weir run job.fl < in.txt`"
         throw ConnectorError(.user, retry: .never, message)
     }
 

@@ -25,19 +25,19 @@ struct SystemFailure: Error {
 
     /// Returns an error that states what was attempted, why it failed and what to do.
     func error(_ attempt: String, file: String = #fileID, line: Int = #line) -> ConnectorError {
-        let message = "can't \(attempt): \(self.reason); \(self.advice)"
+        let message = "cannot \(attempt): \(self.reason); \(self.advice)"
         return ConnectorError(self.domain, retry: .never, message, cause: self, file: file, line: line)
     }
 
     private var advice: String {
         switch self.code {
         case ENOSPC: "free some space on that disk or choose another one"
-        case EDQUOT: "free some of the quota there or choose another directory"
+        case EDQUOT: "free some space within the quota or choose another directory"
         case EFBIG: "raise the file size limit (ulimit -f) or use more partitions"
-        case EACCES, EPERM: "check the permissions of the path and of the directories above it"
-        case ENOENT: "check the path; it may have been removed meanwhile"
-        case EMFILE, ENFILE: "raise the limit of open files (ulimit -n)"
-        case EROFS: "choose a directory on a disk that may be written"
+        case EACCES, EPERM: "check the permissions of the path and its parent directories"
+        case ENOENT: "check the path; it may have been removed"
+        case EMFILE, ENFILE: "raise the limit on open files (ulimit -n)"
+        case EROFS: "choose a directory on a writable disk"
         case EIO: "check the disk"
         case EISDIR, ENOTDIR: "check the path"
         default: "check the path and the disk"

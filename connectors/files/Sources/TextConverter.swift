@@ -28,9 +28,9 @@ extension TextEncoding {
         case .library(let name):
             if let converter = LibraryConverter(name) { return converter }
             let message =
-                "can't read '\(path)': the C library of this machine doesn't have the encoding \(name); install its other "
-                + "encodings (libc-gconv-modules-extra on Debian, glibc-gconv-extra on Fedora), or convert the file with "
-                + "iconv elsewhere"
+                "cannot read '\(path)': the C library on this machine does not support the encoding \(name); install "
+                + "its extra encodings (libc-gconv-modules-extra on Debian, glibc-gconv-extra on Fedora), or "
+                + "convert the file with iconv on another machine"
             throw ConnectorError(.external, retry: .never, message)
         }
     }

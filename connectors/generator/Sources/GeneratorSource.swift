@@ -38,7 +38,7 @@ public struct GeneratorSource: Source {
 
     public func enumerateSplits(framing: Framing, targetBytes: Int64) throws(ConnectorError) -> [Split] {
         if case .whole = framing {
-            let message = "can't generate whole files: (generate …) makes lines; use a :format that reads lines"
+            let message = "cannot generate whole files: (generate …) produces lines; use a :format that reads lines"
             throw ConnectorError(.user, retry: .never, message)
         }
         let wanted = max(1, targetBytes / Self.recordBytes, self.recordCount / Self.splitLimit)

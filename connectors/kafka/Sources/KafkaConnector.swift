@@ -50,8 +50,11 @@ public struct KafkaConnector: ConnectorFactory {
                     "headers",
                     .map(example: "{\"type\" \"payment\" \"tenant\" :tenant}", check: Self.headerProblem)
                 ),
-                OptionDeclaration("key", .refused("the key of the group becomes the record's key; leave it out")),
-                OptionDeclaration("sorted", .refused("a topic has the order in which records come; leave it out")),
+                OptionDeclaration("key", .refused("the grouping key becomes the record's key; remove the option")),
+                OptionDeclaration(
+                    "sorted",
+                    .refused("a topic keeps records in the order in which they arrive; remove the option")
+                ),
             ],
             needs: [KafkaConfiguration.brokersNeed]
         )
@@ -60,7 +63,7 @@ public struct KafkaConnector: ConnectorFactory {
     @Sendable private static func headerProblem(_ name: String, _ value: SettingValue) -> String? {
         switch value {
         case .string, .integer, .float, .boolean: name.isEmpty ? "a header needs a name" : nil
-        default: "the header \(name) must be a text, a number, a boolean or a field such as :tenant"
+        default: "the header \(name) must be a string, a number, a boolean or a field such as :tenant"
         }
     }
 

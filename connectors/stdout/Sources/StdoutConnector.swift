@@ -9,7 +9,7 @@ public struct StdoutConnector: ConnectorFactory {
             "stdout",
             as: [.streamSink],
             options: OptionDeclaration.writtenStreamFormat + [
-                OptionDeclaration("sorted", .refused("only a job that ends can sort its output; leave it out"))
+                OptionDeclaration("sorted", .refused("only a batch job can sort its output; remove the option"))
             ]
         ),
     ]

@@ -67,25 +67,25 @@ public final class StdoutSink: Sink {
             unsafe poll(&request, 1, -1)
         case EPIPE:
             let message =
-                "can't write \(byteCount) bytes to standard output: whoever read it has gone away (EPIPE); let it "
+                "cannot write \(byteCount) bytes to standard output: the reader has closed the pipe (EPIPE); let it "
                 + "read to the end, or write to a (distributed-path …)"
             throw ConnectorError(.reader, retry: .never, message)
         default:
             let reason = unsafe strerror(code).map { unsafe String(cString: $0) } ?? "errno \(code)"
             let (name, advice) = Self.advice(for: code)
-            let message = "can't write \(byteCount) bytes to standard output: \(reason) (\(name)); \(advice)"
+            let message = "cannot write \(byteCount) bytes to standard output: \(reason) (\(name)); \(advice)"
             throw ConnectorError(.external, retry: .never, message)
         }
     }
 
     private static func advice(for code: Int32) -> (name: String, advice: String) {
         switch code {
-        case ENOSPC: ("ENOSPC", "free some space on the disk that it leads to, or send it somewhere else")
-        case EDQUOT: ("EDQUOT", "free some of the quota where it leads to, or send it somewhere else")
+        case ENOSPC: ("ENOSPC", "free some space on the destination disk, or redirect the output elsewhere")
+        case EDQUOT: ("EDQUOT", "free some space within the destination's quota, or redirect the output elsewhere")
         case EFBIG: ("EFBIG", "raise the file size limit (ulimit -f)")
-        case EBADF: ("EBADF", "it is closed: send it to a file or a pipe")
-        case EIO: ("EIO", "check the disk or terminal that it leads to")
-        default: ("errno \(code)", "check where it leads to")
+        case EBADF: ("EBADF", "it is closed; redirect it to a file or a pipe")
+        case EIO: ("EIO", "check the destination disk or terminal")
+        default: ("errno \(code)", "check where the output is redirected")
         }
     }
 }

@@ -33,7 +33,7 @@ struct DirectorySource: Source {
 
     func makeReader(for split: Split, framing: Framing) throws(ConnectorError) -> any SourceReader {
         guard let names = FileManager.default.enumerator(atPath: split.resource) else {
-            throw ConnectorError(.user, retry: .never, "can't list \(split.resource): name a directory that is there")
+            throw ConnectorError(.user, retry: .never, "cannot list \(split.resource): specify a directory that exists")
         }
         return DirectoryReader(names)
     }

@@ -80,7 +80,9 @@ final class CallDispatcher: @unchecked Sendable {
         for effect in self.pool.step(input) {
             switch effect {
             case .open(let id, let call):
-                guard let origin = self.calls[call]?.request.url.origin else { preconditionFailure("the call waits") }
+                guard let origin = self.calls[call]?.request.url.origin else {
+                    preconditionFailure("the pool opens connections only for waiting calls")
+                }
                 self.connections[id] = OutboundConnection(id, to: origin, dispatcher: self)
                 self.send(call, on: id)
             case .reuse(let id, let call): self.send(call, on: id)

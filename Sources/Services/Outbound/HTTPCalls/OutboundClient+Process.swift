@@ -30,6 +30,6 @@ extension OutboundClient {
     /// Call it before the first use of a client and before other threads start, because they may read the environment.
     package static func restrictProcess(to list: String) {
         let code = unsafe setenv(self.variable, list, 1)
-        precondition(code == 0 && self.allowList != nil, "the allow-list is set before any client is used")
+        precondition(code == 0 && self.allowList != nil, "the allow-list must be set before any client is used")
     }
 }

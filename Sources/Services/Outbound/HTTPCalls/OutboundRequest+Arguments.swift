@@ -107,7 +107,9 @@ private struct RequestArguments {
         } catch .notStorable(let tag) {
             throw InvalidRequest("the body contains \(tag.typeName), which has no JSON form")
         } catch {
-            throw InvalidRequest("the body is larger than \(OutboundRequest.bodyBytesLimit >> 20) MiB or too deep")
+            throw InvalidRequest(
+                "the body is larger than \(OutboundRequest.bodyBytesLimit >> 20) MiB or nested too deeply"
+            )
         }
         return buffer.bytes.array
     }

@@ -84,7 +84,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
         ]
         return table.flatMap { texts, scope in
             texts.split(separator: " ").map { text in
-                guard let network = IPNetwork(text) else { preconditionFailure("\(text) is a network") }
+                guard let network = IPNetwork(text) else { preconditionFailure("\(text) must be a valid network") }
                 return (network, scope)
             }
         }

@@ -79,7 +79,7 @@ package struct OutboundError: Error, Hashable, Sendable, CustomStringConvertible
         case .invalidResponse(let text): "the response is not valid HTTP/1.1: \(text)"
         case .responseTooLarge(let limit): "the response is larger than \(limit) bytes; raise :max-bytes"
         case .tooManyRedirects(let limit): "the call was redirected more than \(limit) times"
-        case .invalidRedirect(let text): "the redirect is refused: \(text)"
+        case .invalidRedirect(let text): "the redirect was refused: \(text)"
         case .timeout(let milliseconds): "the call timed out after \(milliseconds) ms\(doubt)"
         case .overloaded: "too many calls are already waiting in this process; retry later"
         case .cancelled: "the call was cancelled"

@@ -145,7 +145,7 @@ package struct CallRouter: Sendable {
         guard now < pending.deadline else { return [pending.failing(.unavailable, "no instance was ready in time")] }
         guard let best = candidates.map(\.rank).min() else {
             guard pending.overloadCount == 0 else {
-                return [pending.failing(.unavailable, "every instance is at its :max-in-flight")]
+                return [pending.failing(.unavailable, "every instance has reached its :max-in-flight limit")]
             }
             self.waiting.append(pending)
             return []

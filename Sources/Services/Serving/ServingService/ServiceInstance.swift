@@ -59,7 +59,10 @@ final class ServiceInstance: Sendable {
             ]
         self.state = Mutex(State(endpoints: Array(repeating: Endpoint(), count: self.endpointNames.count)))
         for case .directory(let root) in definition.routes.map(\.target) where !StaticFile.isDirectory(root) {
-            self.log(.warning, "'\(root)' is not a directory on this machine, so its static files get 404")
+            self.log(
+                .warning,
+                "'\(root)' is not a directory on this machine, so requests for its static files return 404"
+            )
         }
     }
 

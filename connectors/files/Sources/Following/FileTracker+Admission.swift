@@ -277,7 +277,7 @@ extension FileTracker {
                 && record.isOrigin(of: name) && sample.head.count < record.head.length
         }
         guard let missing else { return }
-        let text = "can't tell whether '\(file.path)' is a partial copy of '\(self.files[missing].record.path)'"
+        let text = "cannot determine whether '\(file.path)' is a partial copy of '\(self.files[missing].record.path)'"
         self.effects.append(.warn(text + "; it is read in full, so its lines may be repeated"))
     }
 

@@ -321,7 +321,7 @@ struct FileTracker: Sendable {
         }
         if sample.kind == .plain, !new.isFinal, new.readableLength < new.record.length {
             let lost = new.record.length - new.readableLength
-            self.effects.append(.warn("'\(file.path)' has become \(lost) bytes shorter, and these bytes were not read"))
+            self.effects.append(.warn("'\(file.path)' has shrunk by \(lost) bytes, which had not been read"))
             new.record.length = new.readableLength
         }
         if new.record.head != old.record.head {

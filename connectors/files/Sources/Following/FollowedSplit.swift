@@ -75,7 +75,7 @@ struct FollowedSplit {
         self.checkpointName = nil
         guard file.isFinal, !hasRest, let warning = self.unreadBytesWarning(file.record) else { return nil }
         self.progress.cursor = ReadCursor(offset: file.record.length)
-        return warning + ", and its copy '\(file.record.location)' does not have them"
+        return warning + ", and its copy '\(file.record.location)' does not contain them"
     }
 
     /// Accounts for a file that is gone, and returns a warning unless all of its content is known to have been read.
@@ -87,7 +87,7 @@ struct FollowedSplit {
         if let warning = self.unreadBytesWarning(record) { return warning + ", and no copy was found" }
         let isPartlyRead = record.kind != .plain && self.completeStamp != record.stamp
         guard record.isActive || isPartlyRead else { return nil }
-        return "'\(record.location)' was removed or truncated, and no copy was found; anything that it had after byte "
+        return "'\(record.location)' was removed or truncated, and no copy was found; any content after byte "
             + "\(max(self.progress.cursor.offset, self.progress.position)) is lost"
     }
 
@@ -98,8 +98,8 @@ struct FollowedSplit {
         let count = record.length - max(cursor.offset, record.head.offset)
         guard count > 0 else { return nil }
         return
-            "\(count) bytes of '\(record.path)' from byte \(record.length - count) on are lost: the file was removed or "
-            + "truncated before they were read"
+            "\(count) bytes of '\(record.path)' starting at byte \(record.length - count) are lost: the file was "
+            + "removed or truncated before they were read"
     }
 
     /// Returns the name of the split for a checkpoint at the current progress.

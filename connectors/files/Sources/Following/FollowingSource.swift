@@ -60,7 +60,7 @@ struct FollowingSource: WarningSource {
 
     private var isEndless: ConnectorError {
         let message =
-            "can't follow '\(self.summary)' in a job that ends: leave :follow out, or write define-streaming-job"
+            "cannot follow '\(self.summary)' in a batch job; remove :follow, or use define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }
 
@@ -76,7 +76,7 @@ struct FollowingSource: WarningSource {
         }
         let shown = directory.isEmpty ? "." : directory
         guard (try? FileStatus.ifExists(shown))?.kind != .directory else { return }
-        let message = "can't follow '\(text)': there is no directory '\(shown)'; make it, or check the path"
+        let message = "cannot follow '\(text)': there is no directory '\(shown)'; create it, or check the path"
         throw ConnectorError(.user, retry: .never, message)
     }
 }

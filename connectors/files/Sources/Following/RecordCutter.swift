@@ -160,8 +160,8 @@ final class RecordCutter {
         let kept = self.pending.count + margin
         guard self.pending.count <= Self.recordLimit else {
             let message =
-                "can't read '\(resource)': a record is longer than \(Self.recordLimit) bytes at byte \(self.position); "
-                + "look for a quote that isn't closed"
+                "cannot read '\(resource)': the record at byte \(self.position) is longer than \(Self.recordLimit) "
+                + "bytes; check for an unclosed quote"
             throw ConnectorError(.user, retry: .never, message)
         }
         if kept == self.capacity {
@@ -213,8 +213,8 @@ final class RecordCutter {
             unsafe self.memory[start..<next].contains(UInt8(ascii: "\n"))
         else { return }
         let message =
-            "can't read '\(resource)' as it comes: its values go over several lines; write each on a line of its own, for "
-            + "instance with `jq -c .`, or `jq -c '.[]'` where they are the elements of an array"
+            "cannot read '\(resource)' incrementally: its values span several lines; put each value on its own line, "
+            + "for example with `jq -c .`, or with `jq -c '.[]'` if they are the elements of an array"
         throw ConnectorError(.user, retry: .never, message)
     }
 
@@ -231,8 +231,8 @@ final class RecordCutter {
         guard isTitle && !head.contains(UInt8(ascii: "\"")) || first.starts(with: Array("sep=".utf8)) else { return }
         let text = String(decoding: first.prefix(Self.titleBytes), as: UTF8.self)
         let message =
-            "can't follow '\(resource)': above the names of its columns there is a line '\(text.filter { !$0.isNewline })'; a "
-            + "table that is followed begins with the names: remove what is above them"
+            "cannot follow '\(resource)': the line '\(text.filter { !$0.isNewline })' precedes the column names; a "
+            + "followed CSV file must start with its header, so remove the lines above it"
         throw ConnectorError(.user, retry: .never, message)
     }
 

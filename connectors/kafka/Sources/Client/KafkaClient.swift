@@ -96,7 +96,7 @@ struct KafkaClient: ~Copyable {
             let verdict = native.set(name, value)
             guard verdict != .accepted else { continue }
             let reason = configuration.redacted("\(verdict)")
-            let message = "can't set \(name) for \(configuration): \(reason); check :properties"
+            let message = "cannot set \(name) for \(configuration): \(reason); check :properties"
             throw ConnectorError(.user, retry: .never, message)
         }
         let logs = configuration.value(of: "debug") != nil
@@ -126,7 +126,7 @@ struct KafkaClient: ~Copyable {
             // The library takes ownership of the settings only if it succeeds.
             unsafe rd_kafka_conf_destroy(settings)
             let reason = configuration.redacted(message)
-            throw ConnectorError(.user, retry: .never, "can't use \(configuration): \(reason); check :properties")
+            throw ConnectorError(.user, retry: .never, "cannot use \(configuration): \(reason); check :properties")
         }
         return unsafe handle
     }
@@ -136,7 +136,7 @@ struct KafkaClient: ~Copyable {
         // Deliver callbacks on the consumer queue, so that one queue carries all events.
         _ = unsafe rd_kafka_poll_set_consumer(handle)
         guard let queue = unsafe rd_kafka_queue_get_consumer(handle) else {
-            preconditionFailure("a consumer has a group.id, and so a queue")
+            preconditionFailure("a consumer must have a queue, because it has a group.id")
         }
         return unsafe queue
     }
@@ -220,5 +220,5 @@ private func receiveCommit(
     _ opaque: UnsafeMutableRawPointer?
 ) {
     guard code != RD_KAFKA_RESP_ERR_NO_ERROR, code != RD_KAFKA_RESP_ERR__NO_OFFSET else { return }
-    unsafe notices(opaque)?.warn(KafkaFailure(code, detail: "the group's positions weren't stored"))
+    unsafe notices(opaque)?.warn(KafkaFailure(code, detail: "the consumer group's offsets were not committed"))
 }

@@ -43,7 +43,7 @@ struct KafkaFailure: Error, Hashable, Sendable {
         line: Int = #line
     ) -> ConnectorError {
         let kind = self.kind
-        let message = "can't \(attempt): \(configuration.redacted(self.reason)); \(advice ?? kind.advice)"
+        let message = "cannot \(attempt): \(configuration.redacted(self.reason)); \(advice ?? kind.advice)"
         return ConnectorError(kind.domain, retry: kind.retry, message, file: file, line: line)
     }
 }
@@ -101,29 +101,32 @@ enum FailureKind: Hashable, Sendable {
     var advice: String {
         switch self {
         case .unreachable:
-            "check that the brokers run, that :brokers names them, that this machine can reach them, "
-                + "and that security.protocol is theirs"
+            "check that the brokers are running, that :brokers lists them, that this machine can reach them, and that "
+                + "security.protocol matches theirs"
         case .notAuthenticated:
             "check security.protocol and the sasl.… and ssl.… settings in :properties against those of the brokers"
         case .notAuthorized:
-            "give this user the right to do that (an ACL of the topic, the transactional id or the cluster)"
-        case .groupNotAuthorized: "give this user the right to read the consumer group, or name another one by :group"
+            "grant this user the permission (an ACL on the topic, the transactional id or the cluster)"
+        case .groupNotAuthorized:
+            "grant this user permission to read the consumer group, or specify another group with "
+                + ":group"
         case .unknownTopic: "check the name, or create the topic"
         case .positionOutOfRange:
-            "these records were deleted before the job read them, or the topic was made anew; keep records longer "
-                + "(retention.ms), and start the job without its checkpoints, :from 'earliest or 'latest"
+            "these records were deleted before the job read them, or the topic was recreated; increase retention.ms, "
+                + "and start the job without its checkpoints, with :from 'earliest or 'latest"
         case .tooLarge:
             "raise message.max.bytes in :properties and max.message.bytes of the topic, or write smaller records"
         case .largerThanQueue: "raise queue.buffering.max.kbytes in :properties, or write smaller records"
         case .timeRefused:
-            "raise message.timestamp.before.max.ms or message.timestamp.after.max.ms of the topic, or see that its brokers' "
-                + "clocks are right"
+            "raise message.timestamp.before.max.ms or message.timestamp.after.max.ms of the topic, or check the clocks "
+                + "of its brokers"
         case .notAcknowledged:
-            "check that the brokers run and enough replicas are in sync; message.timeout.ms is how long Weir waits"
+            "check that the brokers are running and enough replicas are in sync; message.timeout.ms sets how long Weir "
+                + "waits"
         case .fenced: "another run of the same job has taken over; stop one of them"
-        case .unsettled: "the cluster is changing leaders; it is worth another try in a moment"
-        case .corrupt: "check the broker's disk and network; reading can be tried again"
-        case .unsupported: "use a broker or a librdkafka that is newer"
+        case .unsettled: "the cluster is changing leaders; retry in a moment"
+        case .corrupt: "check the broker's disk and network; the read can be retried"
+        case .unsupported: "upgrade the broker or librdkafka"
         case .wrongSetting: "check :properties"
         case .transactionTooLong:
             "lower transaction.timeout.ms in :properties, or raise transaction.max.timeout.ms of the brokers"

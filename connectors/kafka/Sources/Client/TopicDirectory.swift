@@ -84,13 +84,13 @@ struct TopicDirectory: ~Copyable {
     /// Returns, for each partition, the first offset whose timestamp is at or after `time`, or nil if there is none
     /// yet.
     func positions(of partitions: [TopicPartition], at time: Int64) throws(ConnectorError) -> [Int64?] {
-        let attempt = "find the records of time \(time)"
+        let attempt = "find the records at time \(time)"
         return try self.positions(of: partitions, at: time, attempt)
     }
 
     /// Returns the group's committed offset for each partition, or nil if it has none.
     func committedPositions(of partitions: [TopicPartition]) throws(ConnectorError) -> [Int64?] {
-        let attempt = "read the positions of group \(self.configuration.group ?? "")"
+        let attempt = "read the offsets of group \(self.configuration.group ?? "")"
         let nowhere = Int64(RD_KAFKA_OFFSET_INVALID)
         return try unsafe self.positions(of: partitions, asking: nowhere, attempt) { list, milliseconds in
             unsafe rd_kafka_committed(self.client.handle, list, milliseconds)
@@ -209,7 +209,7 @@ struct TopicDirectory: ~Copyable {
 
     private func tellOfTries(_ count: Int, _ failure: KafkaFailure) {
         let reason = self.configuration.redacted(self.cause(of: failure).reason)
-        let what = failure.kind == .unreachable ? "no broker answers" : "the brokers aren't ready"
+        let what = failure.kind == .unreachable ? "no broker is responding" : "the brokers are not ready"
         self.tell("\(what) (\(self.configuration), tried \(count == 1 ? "once" : "\(count) times")): \(reason)")
     }
 }

@@ -29,7 +29,8 @@ struct TopicPartition: Hashable, Sendable {
     init(split: StreamSplit) throws(ConnectorError) {
         guard let parsed = TopicPartition(name: split.name) else {
             let message =
-                "can't read \"\(split.name)\": it isn't a partition, topic/number; was the checkpoint another source's?"
+                "cannot read \"\(split.name)\": it is not a partition name of the form topic/number; was the "
+                + "checkpoint taken with another source?"
             throw ConnectorError(.internal, retry: .never, message)
         }
         self = parsed
@@ -53,7 +54,7 @@ struct TopicPartitionList: ~Copyable {
 
     mutating func append(_ partition: TopicPartition, offset: Int64, metadata: String = "") {
         guard let added = unsafe rd_kafka_topic_partition_list_add(self.pointer, partition.topic, partition.partition)
-        else { preconditionFailure("librdkafka adds a partition to a list") }
+        else { preconditionFailure("librdkafka failed to add a partition to a list") }
         unsafe added.pointee.offset = offset
         let bytes = Array(metadata.utf8)
         // The list frees the copy.
@@ -65,7 +66,7 @@ struct TopicPartitionList: ~Copyable {
 
     /// Returns the metadata string that was committed with an offset.
     func metadata(at index: Int) -> String {
-        precondition(index >= 0 && index < self.count, "a list has this partition")
+        precondition(index >= 0 && index < self.count, "the partition index is out of range")
         let element = unsafe self.pointer.pointee.elems[index]
         guard let start = unsafe element.metadata else { return "" }
         return unsafe String(
@@ -75,13 +76,13 @@ struct TopicPartitionList: ~Copyable {
     }
 
     func offset(at index: Int) -> Int64 {
-        precondition(index >= 0 && index < self.count, "a list has this partition")
+        precondition(index >= 0 && index < self.count, "the partition index is out of range")
         return unsafe self.pointer.pointee.elems[index].offset
     }
 
     /// Returns the error of one partition, or nil if it has none.
     func failure(at index: Int) -> KafkaFailure? {
-        precondition(index >= 0 && index < self.count, "a list has this partition")
+        precondition(index >= 0 && index < self.count, "the partition index is out of range")
         let code = unsafe self.pointer.pointee.elems[index].err
         return code == RD_KAFKA_RESP_ERR_NO_ERROR ? nil : KafkaFailure(code)
     }

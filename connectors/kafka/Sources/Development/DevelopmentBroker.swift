@@ -29,18 +29,18 @@ public final class DevelopmentBroker: @unchecked Sendable {
         let settings = unsafe rd_kafka_conf_new()
         unsafe rd_kafka_conf_set_log_cb(settings) { _, _, _, _ in }
         guard let client = unsafe rd_kafka_new(RD_KAFKA_PRODUCER, settings, nil, 0) else {
-            throw Self.failure("librdkafka made no client")
+            throw Self.failure("librdkafka could not create a client")
         }
         guard let cluster = unsafe rd_kafka_mock_cluster_new(client, 1) else {
             unsafe rd_kafka_destroy(client)
-            throw Self.failure("librdkafka made no cluster")
+            throw Self.failure("librdkafka could not create a mock cluster")
         }
         unsafe self.client = client
         unsafe self.cluster = cluster
         for topic in topics {
             let code = unsafe rd_kafka_mock_topic_create(cluster, topic, Int32(Self.partitionCount), 1)
             guard code == RD_KAFKA_RESP_ERR_NO_ERROR || code == RD_KAFKA_RESP_ERR_TOPIC_ALREADY_EXISTS else {
-                throw Self.failure("topic \(topic) wasn't made (error \(code.rawValue))")
+                throw Self.failure("topic \(topic) could not be created (error \(code.rawValue))")
             }
         }
     }
@@ -56,6 +56,6 @@ public final class DevelopmentBroker: @unchecked Sendable {
     }
 
     private static func failure(_ reason: String) -> ConnectorError {
-        ConnectorError(.external, retry: .never, "can't start the development broker: \(reason)")
+        ConnectorError(.external, retry: .never, "cannot start the development broker: \(reason)")
     }
 }

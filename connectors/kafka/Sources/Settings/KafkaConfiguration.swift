@@ -22,8 +22,8 @@ struct KafkaConfiguration: Sendable {
     static let brokersNeed = SettingNeed(
         "brokers",
         defaults: ["kafka.brokers", "kafka.bootstrap.servers"],
-        predicate: "doesn't know its brokers",
-        help: "give it :brokers \"host:port\", or run with -D kafka.brokers=host:port or --dev-broker"
+        predicate: "has no brokers specified",
+        help: "set :brokers \"host:port\", or run with -D kafka.brokers=host:port or --dev-broker"
     )
 
     /// The bootstrap brokers, as `host:port,host:port`.
@@ -93,8 +93,8 @@ struct KafkaConfiguration: Sendable {
     ) throws(ConnectorError) -> String {
         let brokers = call.texts("brokers")?.joined(separator: ",") ?? defaults.brokers
         guard let brokers, brokers.contains(where: { $0 != "," && $0 != " " }) else {
-            let advice = "give it :brokers \"host:port\", or run with -D kafka.brokers=host:port"
-            throw call.error("it doesn't know its brokers; \(advice)")
+            let advice = "set :brokers \"host:port\", or run with -D kafka.brokers=host:port"
+            throw call.error("no brokers are specified; \(advice)")
         }
         return brokers
     }
@@ -111,14 +111,14 @@ struct KafkaConfiguration: Sendable {
 
     /// Validates a property with the library, and returns the problem, or nil if there is none.
     private static func problem(_ name: String, _ value: String, called: String) -> String? {
-        if let reason = KafkaProperty.refusal(of: name) { return "\(called) can't be set: \(reason)" }
+        if let reason = KafkaProperty.refusal(of: name) { return "\(called) cannot be set: \(reason)" }
         switch NativeConfiguration.verdict(on: name, value) {
         case .accepted:
             return nil
         case .unknown:
             let known = NativeConfiguration.propertyNames.filter { KafkaProperty.refusal(of: $0) == nil }
             let nearest = NearestName.of(name, among: known).map { "; did you mean \"\($0)\"?" } ?? ""
-            return "\(called) is no property of librdkafka\(nearest)"
+            return "\(called) is not a librdkafka property\(nearest)"
         case .invalid(let reason):
             // The library may quote the value.
             return "\(called): \(KafkaProperty.isSecret(name) ? "its value is refused" : reason)"

@@ -25,7 +25,7 @@ struct KafkaDefaults: Sendable {
 
 /// A description and mirror that expose no secrets.
 extension KafkaDefaults: CustomStringConvertible, CustomReflectable {
-    var description: String { "Kafka's defaults" }
+    var description: String { "Kafka defaults" }
 
     var customMirror: Mirror { Mirror(self, children: []) }
 }

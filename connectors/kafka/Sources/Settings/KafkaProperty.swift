@@ -13,7 +13,7 @@ enum KafkaProperty {
     static func refusal(of name: String) -> String? {
         if let reason = self.refusals[name] { return reason }
         if name.hasSuffix("_cb") || name == "opaque" || name == "interceptors" || name == "default_topic_conf" {
-            return "it is for programs that call librdkafka"
+            return "it is only for programs that call librdkafka directly"
         }
         return nil
     }
@@ -27,22 +27,25 @@ enum KafkaProperty {
     }()
 
     private static let reasons: [(String, [String])] = [
-        ("brokers are named by :brokers", ["bootstrap.servers", "metadata.broker.list"]),
-        ("the consumer group is named by :group", ["group.id"]),
+        ("use :brokers to specify the brokers", ["bootstrap.servers", "metadata.broker.list"]),
+        ("use :group to specify the consumer group", ["group.id"]),
         (
-            "where a job continues is in its checkpoints, never in what Kafka commits by itself",
+            "a job resumes from its checkpoints, never from automatically committed offsets",
             ["enable.auto.commit", "auto.commit.enable", "auto.commit.interval.ms", "enable.auto.offset.store"]
         ),
-        ("where a new job begins is said by :from, and a job never jumps by itself", ["auto.offset.reset"]),
         (
-            "a job's subtasks share the partitions out among themselves",
+            "use :from to choose where a new job starts; a job never resets its offsets automatically",
+            ["auto.offset.reset"]
+        ),
+        (
+            "a job assigns the partitions to its subtasks itself",
             ["group.instance.id", "partition.assignment.strategy"]
         ),
         (
-            "what is written must be acknowledged by all replicas and never doubled by a retry",
+            "writes must be acknowledged by all replicas and never duplicated by a retry",
             ["acks", "request.required.acks", "enable.idempotence", "enable.gapless.guarantee", "queuing.strategy"]
         ),
-        ("the name of transactions comes from the job, so that a new run fences the old one", ["transactional.id"]),
+        ("the transactional ID is derived from the job, so that a new run fences the old one", ["transactional.id"]),
         ("every delivery must be reported", ["delivery.report.only.error"]),
         ("the end of a partition must be reported", ["enable.partition.eof"]),
         (
@@ -50,7 +53,7 @@ enum KafkaProperty {
             ["plugin.library.paths", "ssl.engine.location", "sasl.kerberos.kinit.cmd"]
         ),
         (
-            "every reader would have brokers of its own; start one apart and name it by :brokers",
+            "each reader would get its own mock brokers; start a broker separately and specify it with :brokers",
             ["test.mock.num.brokers"]
         ),
         ("events are received through librdkafka's queues", ["enabled_events", "log.queue"]),

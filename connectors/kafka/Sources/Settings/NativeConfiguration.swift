@@ -47,7 +47,7 @@ struct NativeConfiguration: ~Copyable {
 
     func set(_ name: String, _ value: String) -> Verdict {
         // C would truncate the string at a NUL, which would silently change a password.
-        guard !value.utf8.contains(0) else { return .invalid("it has a zero character; leave that out") }
+        guard !value.utf8.contains(0) else { return .invalid("it contains a NUL character; remove it") }
         var result = RD_KAFKA_CONF_OK
         let message = unsafe NativeText.make(capacity: Self.messageCapacity) { buffer, count in
             unsafe result = rd_kafka_conf_set(self.pointer, name, value, buffer, count)

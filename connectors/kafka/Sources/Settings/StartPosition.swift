@@ -21,8 +21,8 @@ enum StartPosition: Hashable, Sendable {
     static let groupNeed = SettingNeed(
         "group",
         defaults: ["kafka.group.id"],
-        predicate: "begins where a group has come to, :from 'committed, and names none",
-        help: "give it the :group whose positions are meant, or run with -D kafka.group.id=name"
+        predicate: "uses :from 'committed but specifies no consumer group",
+        help: "set :group to the group whose offsets to use, or run with -D kafka.group.id=name"
     ) { call in
         guard case .some(.string("committed")) = call.options["from"] else { return false }
         return true
@@ -34,7 +34,7 @@ enum StartPosition: Hashable, Sendable {
         case .string("latest"):
             self = .latest
         case .string("committed"):
-            guard group != nil else { throw call.error(":from 'committed needs the :group whose positions are meant") }
+            guard group != nil else { throw call.error(":from 'committed needs the :group whose offsets to use") }
             self = .committed
         case .integer(let time):
             self = .time(time)

@@ -15,7 +15,7 @@ enum TopicSelection: Sendable {
 
     /// Selects topics by name, and throws if a topic is listed twice.
     init(names: [String], _ call: ConnectorSettings) throws(ConnectorError) {
-        guard Set(names).count == names.count else { throw call.error("a topic is named twice") }
+        guard Set(names).count == names.count else { throw call.error("a topic is listed twice") }
         self = .names(names)
     }
 
@@ -56,7 +56,7 @@ enum TopicSelection: Sendable {
         }
         guard isLegal, name != ".", name != "..", name.utf8.count <= Self.nameLengthLimit else {
             let allowed = "up to \(Self.nameLengthLimit) letters, digits, '.', '_', '-'"
-            return "can't have \"\(name)\": no topic is called so, names are \(allowed)"
+            return "cannot use \"\(name)\": it is not a valid topic name; names consist of \(allowed)"
         }
         return nil
     }
@@ -82,7 +82,8 @@ struct TopicPattern: Sendable {
         do {
             self.expression = try RegularExpression(pattern: Array("^(?:\(text))\\z".utf8))
         } catch {
-            let message = "can't match topics with \"\(text)\", which isn't a regular expression: \(error.message)"
+            let message =
+                "cannot match topics with \"\(text)\", which is not a valid regular expression: \(error.message)"
             throw ConnectorError(.user, retry: .never, message)
         }
     }
@@ -102,7 +103,8 @@ struct TopicPattern: Sendable {
         case .unmatched: return false
         case .tooMuchWork:
             let message =
-                "can't match topics with \"\(self.text)\": it backtracks too much; write it without nested repeats"
+                "cannot match topics with \"\(self.text)\": it backtracks too much; rewrite it without nested "
+                + "repetition"
             throw ConnectorError(.user, retry: .never, message)
         }
     }

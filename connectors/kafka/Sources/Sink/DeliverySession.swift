@@ -168,7 +168,7 @@ struct DeliverySession: ~Copyable {
     private func send(marker checkpoint: Int64, by writer: String = "", _ attempt: String) throws(ConnectorError) {
         let list = self.markerList(checkpoint, metadata: writer)
         guard let group = unsafe rd_kafka_consumer_group_metadata(self.markerReader.handle) else {
-            preconditionFailure("a consumer knows its group")
+            preconditionFailure("a consumer must have group metadata")
         }
         defer { unsafe rd_kafka_consumer_group_metadata_destroy(group) }
         // Use all the remaining time in one call, because the library abandons the transaction if this call times out.
@@ -250,7 +250,8 @@ struct DeliverySession: ~Copyable {
     }
 
     private static let lateness =
-        "the transaction was open for longer than transaction.timeout.ms, as on a machine that slept: run the job again"
+        "the transaction was open for longer than transaction.timeout.ms, for example because the machine was "
+        + "suspended: run the job again"
 
     private static func mayPass(_ failure: KafkaFailure) -> Bool {
         failure.kind == .unreachable || failure.kind == .unsettled

@@ -11,6 +11,6 @@ final class Interruption: Sendable {
 
     func check() throws(ConnectorError) {
         guard self.isRaised else { return }
-        throw ConnectorError(.external, retry: .never, "the delivery was given up, because the job has ended")
+        throw ConnectorError(.external, retry: .never, "the delivery was cancelled because the job has ended")
     }
 }

@@ -47,7 +47,7 @@ final class KafkaDelivery: StreamDelivery {
         let error = ConnectorError(
             .external,
             retry: .never,
-            "can't write to topic \(self.topic): another producer has committed the marker of checkpoint "
+            "cannot write to topic \(self.topic): another producer has committed the marker of checkpoint "
                 + "\(marker.checkpoint); \(FailureKind.fenced.advice)"
         )
         self.permanentError = error

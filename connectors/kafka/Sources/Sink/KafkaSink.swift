@@ -49,8 +49,8 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 
     private var unbounded: ConnectorError {
         let message =
-            "can't write \(self.summary) from a job that ends: its results appear as a whole, which a topic can't do; "
-            + "use (distributed-path …), or define-streaming-job"
+            "cannot write to \(self.summary) from a batch job: its results are committed all at once, which a topic "
+            + "does not support; use (distributed-path …), or define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }
 }

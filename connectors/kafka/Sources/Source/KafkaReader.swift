@@ -80,7 +80,7 @@ final class KafkaReader: StreamReader {
         for split in splits {
             let partition = try TopicPartition(split: split)
             let isKnown = self.numbers[partition] != nil || added.contains { $0.partition == partition }
-            precondition(!isKnown, "a reader is given a split once")
+            precondition(!isKnown, "a split must be added to a reader only once")
             let progress = PartitionProgress(partition, next: split.position, recordTime: split.recordTime)
             list.append(partition, offset: Self.offset(progress.start))
             added.append(progress)
@@ -88,7 +88,7 @@ final class KafkaReader: StreamReader {
         let error = unsafe list.withPointer { unsafe rd_kafka_incremental_assign(handle, $0) }
         if let failure = unsafe KafkaFailure(consuming: error) {
             let names = added.map(\.partition.name).joined(separator: ", ")
-            throw failure.error("begin to read \(names)", self.configuration)
+            throw failure.error("start reading \(names)", self.configuration)
         }
         for split in added {
             self.numbers[split.partition] = self.splits.count
@@ -223,7 +223,7 @@ final class KafkaReader: StreamReader {
         let begun = unsafe list.withPointer { unsafe rd_kafka_incremental_assign(handle, $0) }
         let beginningFailure = unsafe KafkaFailure(consuming: begun)
         if let failure = leavingFailure ?? beginningFailure {
-            throw failure.error("begin to read \(partition.name)", self.configuration)
+            throw failure.error("start reading \(partition.name)", self.configuration)
         }
         self.staleSplits.insert(number)
         // The library may now use a different address for the topic.

@@ -57,7 +57,7 @@ public struct KafkaSource: Source, StreamSource {
     }
 
     private var unbounded: ConnectorError {
-        let message = "can't read \(self.summary) in a job that ends: a topic has no end; use define-streaming-job"
+        let message = "cannot read \(self.summary) in a batch job: a topic has no end; use define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }
 
@@ -70,7 +70,8 @@ public struct KafkaSource: Source, StreamSource {
         guard partitions.count <= TopicDirectory.partitionLimit else {
             let limit = TopicDirectory.partitionLimit
             let message =
-                "can't read \(self.summary): \(partitions.count) partitions, \(limit) are allowed; name fewer topics"
+                "cannot read \(self.summary): there are \(partitions.count) partitions, and the limit is \(limit); "
+                + "specify fewer topics"
             throw ConnectorError(.user, retry: .never, message)
         }
         let positions = try Self.positions(of: partitions, from: start, directory)
@@ -93,8 +94,8 @@ public struct KafkaSource: Source, StreamSource {
         }
         guard !names.isEmpty else {
             let message =
-                "can't read \(self.summary) of \(self.configuration): none of its \(all.count) topics does; "
-                + "patterns match whole names, so write \"events.*\" for all that begin with events"
+                "cannot read \(self.summary) from \(self.configuration): none of its \(all.count) topics matches; "
+                + "patterns match whole names, so use \"events.*\" for all topics that start with events"
             throw ConnectorError(.user, retry: .after(.seconds(30)), message)
         }
         return names

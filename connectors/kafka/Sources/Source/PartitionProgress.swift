@@ -77,8 +77,9 @@ struct PartitionProgress {
     /// The error for a log that is not the one that was read.
     var foreignLog: ConnectorError {
         let message =
-            "can't read \(self.partition.name) at position \(self.next): the record before it isn't the one that was read last, so the "
-            + "topic was made anew, or lost its end; start the job without its checkpoints, :from 'earliest or 'latest"
+            "cannot read \(self.partition.name) at position \(self.next): the preceding record is not the last one "
+            + "that was read, so the topic was recreated or truncated; start the job without its checkpoints, "
+            + "with :from 'earliest or 'latest"
         return ConnectorError(.external, retry: .never, message)
     }
 

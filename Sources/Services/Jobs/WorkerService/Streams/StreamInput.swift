@@ -128,7 +128,7 @@ final class FileStreamInput: StreamInput {
 
     func add(_ assigned: [AssignedSplit], to stage: inout StreamMapStage) throws(EngineError) {
         for item in assigned {
-            guard let split = item.split else { preconditionFailure("a source of files is given files") }
+            guard let split = item.split else { preconditionFailure("a file source must be assigned file splits") }
             var latest = item.latest
             let origin = SplitOrigin(sourceName: item.sourceName, place: self.source.place(of: split))
             if latest == WatermarkTracker.none { latest = try self.firstTime(of: split, origin, &stage) ?? latest }

@@ -22,7 +22,7 @@ package struct StreamSources: Sendable {
     package let parts: [Part]
 
     package init(_ parts: [Part]) {
-        precondition(!parts.isEmpty, "a stream reads something")
+        precondition(!parts.isEmpty, "a stream must have at least one source")
         self.parts = parts
     }
 
@@ -166,8 +166,8 @@ extension StreamSources {
             throw ConnectorError(
                 .user,
                 retry: .never,
-                "two sources of the union have a split \(split.name), and a checkpoint couldn't tell them apart: give one of "
-                    + "them a name, as in (union SOURCE :second SOURCE), or read it once"
+                "two sources of the union have a split named \(split.name), so a checkpoint cannot distinguish them; "
+                    + "name one of the sources, as in (union SOURCE :second SOURCE), or read the source only once"
             )
         }
     }
