@@ -1,28 +1,28 @@
 package import CoreTypes
 package import RaftCore
 
-/// Something that must never be, and was.
+/// A violation of an invariant.
 package struct Violation: Hashable, Sendable, CustomStringConvertible {
     package enum Invariant: String, Hashable, Sendable, CaseIterable {
         case electionSafety = "election safety"
         case logMatching = "log matching"
         case leaderCompleteness = "leader completeness"
         case stateMachineSafety = "state machine safety"
-        case sameState = "who applied the same has the same state"
-        case matchIsHeld = "what a leader counts as held is held"
+        case sameState = "replicas that applied the same entries have the same state"
+        case matchIsHeld = "entries up to the match index are stored on the follower"
         case committedOnQuorum = "committed entries are on a quorum"
-        case durableBeforeSent = "what a message says is durable before it leaves"
+        case durableBeforeSent = "state is durable before a message reports it"
         case indexOrder = "purged ≤ snapshot ≤ applied ≤ committed ≤ last"
-        case monotonic = "term, commit and applied never go back"
-        case readsCommitted = "a read sees what was committed before it began"
-        case resolvedTruly = "a proposal's outcome is true"
-        case truthful = "one order of all operations explains every answer"
-        case liveness = "a healed quorum goes on"
-        case stableLeader = "a leader that a quorum hears stays"
-        case noHalt = "no replica finds a contradiction"
+        case monotonic = "term, commit index and applied index never decrease"
+        case readsCommitted = "a read sees everything committed before it started"
+        case resolvedTruly = "a proposal's reported outcome is correct"
+        case truthful = "a single order of all operations explains every response"
+        case liveness = "a healed quorum makes progress"
+        case stableLeader = "a leader that is connected to a quorum remains the leader"
+        case noHalt = "no replica detects an inconsistency"
     }
 
-    /// Microseconds since the beginning.
+    /// The time in microseconds since the start of the simulation.
     package var time: Int64
     package var invariant: Invariant
     package var detail: String
@@ -30,7 +30,7 @@ package struct Violation: Hashable, Sendable, CustomStringConvertible {
     package var description: String { "at \(self.time) µs: \(self.invariant.rawValue): \(self.detail)" }
 }
 
-/// Checks after every step what holds for a group as a whole; it knows all replicas and disks.
+/// Checks the invariants of a whole group after every step, with access to all replicas and disks.
 package struct RaftChecker {
     private struct EntryRecord {
         var previousTerm: Term
@@ -40,11 +40,13 @@ package struct RaftChecker {
     private struct Committed {
         var term: Term
 
-        /// Of the leader that committed it first.
+        /// The term of the leader that first committed the entry.
         var leaderTerm: Term
     }
 
-    /// What was last seen of a replica, by the number of its node.
+    /// The last observed state of a replica.
+    ///
+    /// These states are indexed by node number.
     private struct Seen {
         var id: ReplicaID
         var term = Term.zero
@@ -55,34 +57,34 @@ package struct RaftChecker {
     private var leaders: [Term: ReplicaID] = [:]
     private var newestLeaderTerm = Term.zero
 
-    /// Every entry that ever was in a log, by index and term.
+    /// Every entry that has ever been in a log, keyed by index and term.
     private var entries: [LogPosition: EntryRecord] = [:]
 
-    /// Of index 1, 2, ….
+    /// The committed entries, starting at index 1.
     private var committed: [Committed] = []
 
-    /// Hashes of the state up to an index, as whoever saved it first had it.
+    /// The hash of the state at each index, from the first replica that saved it.
     private var states: [LogIndex: Int] = [:]
     private var seen: [Seen]
     package private(set) var membership: Membership
 
-    /// What somebody wrote and may still be committed, be it only in a message on its way.
+    /// The memberships that were written and may still be committed, even if they survive only in a message in flight.
     private var openMemberships: [(index: LogIndex, membership: Membership)] = []
     package private(set) var violation: Violation?
     package var now: Int64 = 0
 
     package init(founding: Membership, nodeCount: Int) {
-        // Committed by the first leader's first entry, and in force from the beginning.
+        // The founding membership applies from the start, and the first leader's first entry commits it.
         self.membership = founding
         self.seen = (0..<nodeCount).map { Seen(id: ReplicaID(node: UInt32($0))) }
     }
 
-    /// The committed membership, and every other that may yet decide.
+    /// The committed membership and every other membership that may still form a quorum.
     package var membershipsInUse: [Membership] { [self.membership] + self.openMemberships.map(\.membership) }
 
     package var committedIndex: LogIndex { LogIndex(rawValue: UInt64(self.committed.count)) }
 
-    /// The newest committed entry.
+    /// The position of the newest committed entry.
     package var committedPosition: LogPosition {
         LogPosition(term: self.committed.last?.term ?? .zero, index: self.committedIndex)
     }
@@ -107,13 +109,19 @@ package struct RaftChecker {
 
     // MARK: Steps
 
-    /// A process starts: with the same identity, its term is what it was or higher.
+    /// Checks a process that has started.
     ///
-    /// Commit and applied index are known again only as far as a snapshot goes.
+    /// If its identity is unchanged, its term must not have decreased.
+    ///
+    /// The commit index and applied index are recovered only up to the snapshot.
     package mutating func started(_ replica: RaftReplica) {
         let node = Int(replica.id.node)
         let term = self.seen[node].id == replica.id ? self.seen[node].term : .zero
-        self.require(replica.term >= term, .monotonic, "\(replica.id) restarts in term \(replica.term) after \(term)")
+        self.require(
+            replica.term >= term,
+            .monotonic,
+            "\(replica.id) restarted in term \(replica.term) after term \(term)"
+        )
         self.seen[node] = Seen(
             id: replica.id,
             term: replica.term,
@@ -122,13 +130,17 @@ package struct RaftChecker {
         )
     }
 
-    /// What a replica is like after a step, and what it wants to write.
+    /// Checks the state of a replica after a step.
     package mutating func stepped(_ replica: RaftReplica, _ disks: [SimulatedLogDisk], _ wiped: [ReplicaID: LogIndex]) {
         let node = Int(replica.id.node)
         let before = self.seen[node]
         let isForward =
             replica.commitIndex >= before.commitIndex && replica.appliedIndex >= before.appliedIndex
-        self.require(isForward, .monotonic, "\(replica.id): \(before) before, now commit \(replica.commitIndex)")
+        self.require(
+            isForward,
+            .monotonic,
+            "\(replica.id): previous state \(before), current commit index \(replica.commitIndex)"
+        )
         let isOrdered =
             replica.basePosition.index <= replica.snapshot.position.index
             && replica.snapshot.position.index <= replica.appliedIndex
@@ -148,7 +160,11 @@ package struct RaftChecker {
 
     package mutating func becameLeader(_ replica: RaftReplica) {
         let known = self.leaders[replica.term, default: replica.id]
-        self.require(known == replica.id, .electionSafety, "\(known) and \(replica.id) lead term \(replica.term)")
+        self.require(
+            known == replica.id,
+            .electionSafety,
+            "\(known) and \(replica.id) are both leaders of term \(replica.term)"
+        )
         self.leaders[replica.term] = replica.id
         self.newestLeaderTerm = max(self.newestLeaderTerm, replica.term)
         guard let last = self.committed.lastIndex(where: { $0.leaderTerm < replica.term }) else { return }
@@ -158,11 +174,13 @@ package struct RaftChecker {
         self.require(
             holds,
             .leaderCompleteness,
-            "\(replica.id) leads term \(replica.term) with \(replica.lastPosition) and without \(term).\(index)"
+            "\(replica.id) leads term \(replica.term), but its log ends at \(replica.lastPosition) and lacks "
+                + "\(term).\(index)"
         )
     }
 
-    /// Equal index and term mean equal entries, and equal entries before them: by induction, equal logs.
+    /// Checks that entries with the same index and term have the same payload and predecessor, which by induction makes
+    /// the logs equal.
     package mutating func writing(_ write: LogWrite, of replica: RaftReplica) {
         for entry in write.entries {
             guard let previousTerm = replica.term(at: entry.index.previous()) else { continue }
@@ -171,7 +189,7 @@ package struct RaftChecker {
             self.require(
                 known.previousTerm == record.previousTerm && known.payloadHash == record.payloadHash,
                 .logMatching,
-                "\(replica.id) has another entry \(entry.position) than somebody else"
+                "entry \(entry.position) of \(replica.id) differs from that of another replica"
             )
             let isNew = self.entries.updateValue(record, forKey: entry.position) == nil
             if isNew, case .membership(let membership) = entry.payload, entry.index > self.committedIndex {
@@ -180,23 +198,27 @@ package struct RaftChecker {
         }
     }
 
-    /// Entries are applied as they were committed.
+    /// Checks that the applied entries are the ones that were committed.
     package mutating func applying(_ entries: [LogEntry], at replica: ReplicaID) {
         for entry in entries {
             let term = self.committedTerm(at: entry.index) ?? .zero
             self.require(
                 term == entry.term,
                 .stateMachineSafety,
-                "\(replica) applies \(entry.position), and \(term) is committed"
+                "\(replica) applied \(entry.position), but the committed entry has term \(term)"
             )
         }
     }
 
-    /// A replica saves the state up to an index.
+    /// Checks that the state that a replica saves at an index matches that of the other replicas.
     package mutating func saving(_ state: [UInt8], at index: LogIndex, of replica: ReplicaID) {
         let hash = state.stableHash
         let known = self.states[index, default: hash]
-        self.require(known == hash, .sameState, "\(replica) has another state at \(index) than somebody else")
+        self.require(
+            known == hash,
+            .sameState,
+            "the state of \(replica) at \(index) differs from that of another replica"
+        )
         self.states[index] = hash
     }
 
@@ -210,7 +232,7 @@ package struct RaftChecker {
     ) {
         var index = before.next()
         while index <= replica.commitIndex {
-            // What an installed snapshot stands for isn't known entry by entry.
+            // The individual entries that an installed snapshot covers are unknown.
             if let term = replica.term(at: index), index > .zero { self.commit(index, term, by: replica) }
             index = index.next()
         }
@@ -221,7 +243,7 @@ package struct RaftChecker {
             let disk = disks[Int(voter.node)]
             return disk.holds(position) || disk.hardState.repairFloor.map { $0.index >= position.index } ?? false
         }
-        self.require(isOnQuorum, .committedOnQuorum, "\(replica.id) commits \(position) in term \(replica.term)")
+        self.require(isOnQuorum, .committedOnQuorum, "\(replica.id) committed \(position) in term \(replica.term)")
     }
 
     private mutating func commit(_ index: LogIndex, _ term: Term, by replica: RaftReplica) {
@@ -229,13 +251,13 @@ package struct RaftChecker {
             self.require(
                 known == term,
                 .stateMachineSafety,
-                "\(replica.id) commits \(term).\(index), and \(known).\(index) is committed"
+                "\(replica.id) committed \(term).\(index), but \(known).\(index) was already committed"
             )
             return
         }
         guard index == self.committedIndex.next() else {
             let last = self.committedIndex
-            self.report(.stateMachineSafety, "\(replica.id) commits \(index) behind \(last)")
+            self.report(.stateMachineSafety, "\(replica.id) committed \(index) directly after \(last)")
             return
         }
         self.committed.append(Committed(term: term, leaderTerm: replica.term))
@@ -246,7 +268,9 @@ package struct RaftChecker {
         }
     }
 
-    /// A leader took an answer: what it counts for this follower is durable there, unless a newer leader replaced it.
+    /// Checks a leader that has processed a response.
+    ///
+    /// The follower's match index must be durable there, unless a newer leader has replaced the entry.
     package mutating func counted(_ follower: ReplicaID, by leader: RaftReplica, _ disk: SimulatedLogDisk) {
         guard let match = leader.matchIndex(of: follower), let term = leader.term(at: match), match > .zero,
             leader.term == self.newestLeaderTerm, disk.hardState.term <= leader.term
@@ -255,13 +279,13 @@ package struct RaftChecker {
         self.require(
             disk.holds(position),
             .matchIsHeld,
-            "\(leader.id) counts \(position) as held by \(follower), whose log ends at \(disk.lastPosition)"
+            "\(leader.id) assumes that \(follower) has stored \(position), but its log ends at \(disk.lastPosition)"
         )
     }
 
     // MARK: Messages
 
-    /// What leaves a replica is backed by its disk.
+    /// Checks that the state that an outgoing message reports is durable on the sender's disk.
     package mutating func sending(_ message: RaftMessage, of replica: RaftReplica, _ disk: SimulatedLogDisk) {
         let node = Int(replica.id.node)
         let hardState = disk.hardState
@@ -272,18 +296,22 @@ package struct RaftChecker {
                 hardState.term > message.term
                     || (hardState.term == message.term && hardState.votedFor == message.receiver),
                 .durableBeforeSent,
-                "\(replica.id) votes for \(message.receiver) in term \(message.term), and stored \(hardState)"
+                "\(replica.id) voted for \(message.receiver) in term \(message.term), but has stored \(hardState)"
             )
         case .appendAccepted(_, let index):
             let term = replica.term(at: index) ?? replica.snapshot.position.term
             let isDurable = index == .zero || disk.holds(LogPosition(term: term, index: index))
-            self.require(isDurable, .durableBeforeSent, "\(replica.id) accepts \(term).\(index), which isn't stored")
+            self.require(
+                isDurable,
+                .durableBeforeSent,
+                "\(replica.id) acknowledged \(term).\(index), which is not stored"
+            )
         case .preVote, .requestVote, .vote, .append, .appendRejected, .heartbeat, .heartbeatAnswer, .snapshotChunk,
             .snapshotProgress, .newerTerm, .timeoutNow:
             self.require(
                 hardState.term >= message.term,
                 .durableBeforeSent,
-                "\(replica.id) speaks of term \(message.term), and stored \(hardState.term)"
+                "\(replica.id) sent a message in term \(message.term), but has stored term \(hardState.term)"
             )
         }
         if case .requestPreVote = message.body { return }
@@ -293,7 +321,7 @@ package struct RaftChecker {
 }
 
 extension LogEntry.Payload {
-    /// The same in every process, unlike `hashValue`.
+    /// A hash that is the same in every process, unlike `hashValue`.
     fileprivate var stableHash: Int {
         switch self {
         case .empty: return 1
@@ -309,7 +337,7 @@ extension LogEntry.Payload {
 }
 
 extension [UInt8] {
-    /// The same in every process, unlike `hashValue`.
+    /// A hash that is the same in every process, unlike `hashValue`.
     var stableHash: Int {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         for byte in self { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }

@@ -1,15 +1,15 @@
 internal import Compression
 internal import ConnectorKit
 
-/// The bytes that a compressed file stands for.
+/// A reader of the decompressed bytes of a file.
 @safe
 struct CompressedSupply: ByteSupply, ~Copyable {
-    /// Compressed bytes read at a time.
+    /// The number of compressed bytes to read at a time.
     private static let inputLimit = 128 * 1_024
 
     private let file: OpenFile
 
-    /// Nil for a pipe, which has no state to go back to.
+    /// The status of the file when it was opened, or nil for a pipe, which has no status to compare.
     private let status: FileStatus?
     private var decompressor: StreamDecompressor
     private let input: UnsafeMutableRawBufferPointer
@@ -23,7 +23,7 @@ struct CompressedSupply: ByteSupply, ~Copyable {
         do throws(CompressionError) {
             self.decompressor = try StreamDecompressor(format)
         } catch {
-            throw ConnectorError(.external, retry: .never, "can't read '\(file.path)': \(error); free some memory")
+            throw ConnectorError(.external, retry: .never, "cannot read '\(file.path)': \(error); free some memory")
         }
         let size = status.map { max(64, Int($0.size)) } ?? Self.inputLimit
         unsafe self.input = .allocate(byteCount: min(Self.inputLimit, size), alignment: 64)
@@ -35,9 +35,9 @@ struct CompressedSupply: ByteSupply, ~Copyable {
         unsafe self.input.deallocate()
     }
 
-    /// The first decompressed bytes, which are delivered again.
+    /// Returns the first decompressed bytes without consuming them.
     mutating func peek(_ count: Int) throws(ConnectorError) -> [UInt8] {
-        precondition(self.position == 0 && self.peeked.isEmpty, "nothing was read")
+        precondition(self.position == 0 && self.peeked.isEmpty, "peek must precede the first read")
         let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: count, alignment: 64)
         defer { unsafe buffer.deallocate() }
         let known = try unsafe self.decompress(into: buffer)
@@ -61,7 +61,7 @@ struct CompressedSupply: ByteSupply, ~Copyable {
         return known + count
     }
 
-    /// Fills the buffer as far as there is something.
+    /// Decompresses until the buffer is full or the input ends.
     private mutating func decompress(into buffer: UnsafeMutableRawBufferPointer) throws(ConnectorError) -> Int {
         var produced = 0
         while produced < buffer.count {
@@ -106,8 +106,10 @@ struct CompressedSupply: ByteSupply, ~Copyable {
     private func failure(_ error: CompressionError) -> ConnectorError {
         let format = self.decompressor.format.rawValue
         var advice = "fetch the file again or check it with '\(format) --test'"
-        if case .needsMemory = error { advice = "unpack it with '\(format) -d', or compress it with a smaller window" }
-        var message = "can't decompress '\(self.file.path)' (\(format)): \(error)"
+        if case .needsMemory = error {
+            advice = "decompress it with '\(format) -d', or compress it with a smaller window"
+        }
+        var message = "cannot decompress '\(self.file.path)' (\(format)): \(error)"
         if case .unsupported = error {} else { message += "; \(advice)" }
         return ConnectorError(.user, retry: .never, message, cause: error)
     }

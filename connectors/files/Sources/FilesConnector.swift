@@ -1,12 +1,14 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Files and directories: `distributed-files` reads them, `distributed-path` writes them; `stdin` reads what is piped in.
+/// The connector for files and directories.
+///
+/// `distributed-files` reads them, `distributed-path` writes them, and `stdin` reads standard input.
 public struct FilesConnector: ConnectorFactory {
     public let declarations = [
         Self.files(
             as: .batchSource,
-            follow: .refused("a job that ends can't follow files; leave it out, or write define-streaming-job")
+            follow: .refused("a batch job cannot follow files; remove the option, or use define-streaming-job")
         ),
         Self.files(as: .streamSource, follow: .boolean),
         ConnectorDeclaration(
@@ -20,7 +22,7 @@ public struct FilesConnector: ConnectorFactory {
                 OptionDeclaration.sorted,
                 OptionDeclaration(
                     "directories",
-                    .refused("it is for streams, whose records have event times; leave it out")
+                    .refused("it applies only to streams, whose records have event times; remove the option")
                 ),
             ]
         ),
@@ -28,7 +30,7 @@ public struct FilesConnector: ConnectorFactory {
             as: .streamSink,
             options: [
                 OptionDeclaration("directories", .word(DatedDirectories.allCases.map(\.rawValue))),
-                OptionDeclaration("sorted", .refused("only a job that ends can sort its output; leave it out")),
+                OptionDeclaration("sorted", .refused("only a batch job can sort its output; remove the option")),
             ]
         ),
     ]
@@ -69,7 +71,7 @@ public struct FilesConnector: ConnectorFactory {
     public init() {}
 
     public func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? {
-        // Only streams may follow files; whoever else is given such a source says so.
+        // Only streams may follow files. Any other job that receives such a source reports an error.
         let role: ConnectorRole =
             call.options["follow"] == nil && call.options["from"] == nil ? .batchSource : .streamSource
         guard try self.accepts(call, as: role) else { return nil }
@@ -88,7 +90,9 @@ public struct FilesConnector: ConnectorFactory {
             )
         }
         guard call.text("format") != "bytes" else {
-            throw call.error("with :format 'bytes a file is one record, and one that grows is never whole; read lines")
+            throw call.error(
+                "with :format 'bytes each file is one record, so a growing file is never complete; read lines instead"
+            )
         }
         return FollowingSource(
             patterns: patterns,
@@ -100,7 +104,7 @@ public struct FilesConnector: ConnectorFactory {
         )
     }
 
-    /// Where records end in what comes bit by bit.
+    /// Returns the rule for finding the ends of records in input that arrives incrementally.
     private static func recordEnds(of call: ConnectorSettings) -> RecordEnds {
         switch call.text("format") {
         case "json": return .json
@@ -122,7 +126,9 @@ public struct FilesConnector: ConnectorFactory {
         return PathStreamSink(path: FileFinder.normalised(path), options: Self.options(of: call))
     }
 
-    /// Sorting and formatting are the engine's.
+    /// Returns the options of the sink.
+    ///
+    /// The engine handles sorting and formatting.
     private static func options(of call: ConnectorSettings) -> PathSinkOptions {
         PathSinkOptions(
             replacesOutput: call.boolean("overwrite") ?? false,

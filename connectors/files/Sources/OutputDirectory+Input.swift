@@ -3,13 +3,13 @@ private import Glibc
 internal import PathCalls
 
 extension OutputDirectory {
-    /// Checks that none of these files lies in or below the directory: what is overwritten would be gone.
+    /// Checks that none of these input files is in or below the directory, where overwriting would destroy it.
     ///
-    /// Paths are compared as the file system sees them, behind links; names that aren't files are passed over.
+    /// Paths are compared after resolving links. Names that are not files are ignored.
     func checkHoldsNone(of files: [String]) throws(ConnectorError) {
         guard let own = Self.realPath(self.path) else { return }
         let prefix = own.hasSuffix("/") ? own : own + "/"
-        // Files come in the order of their paths: most lie where the one before did.
+        // Files are sorted by path, so most have the same parent as the previous one.
         var parent = (name: "", path: String?.none)
         for file in files {
             let name = file.lastIndex(of: "/").map { String(file[...$0]) } ?? "./"
@@ -19,27 +19,26 @@ extension OutputDirectory {
             let isLinkedInside = status.kind == .symbolicLink && Self.realPath(file)?.hasPrefix(prefix) == true
             guard isInside || isLinkedInside else { continue }
             let message =
-                "can't overwrite '\(self.path)': the job reads '\(file)', which lies there and would be removed; "
-                + "choose another directory for the output, or another input"
+                "cannot overwrite '\(self.path)': the job reads '\(file)', which is inside it and would be removed; "
+                + "choose another output directory or another input"
             throw ConnectorError(.user, retry: .never, message)
         }
     }
 
-    /// Checks that the part files in it aren't those of a commit that is under way, or was interrupted: some would be
-    /// missing.
+    /// Checks that the directory has no running or interrupted commit, in which case some part files would be missing.
     func checkIsNoOpenCommit() throws(ConnectorError) {
         guard try Self.status(self.file(Self.successName)) == nil else { return }
         for stage in try self.names() where stage.hasPrefix(Self.stagePrefix) {
             for name in [Self.commitName, Self.undoneName] where try Self.status(self.file("\(stage)/\(name)")) != nil {
                 let message =
-                    "can't read '\(self.path)': a job gives the part files there their names, or was interrupted while it "
-                    + "did, and some are missing; wait for its end, or run it again"
+                    "cannot read '\(self.path)': some part files are missing, because a job is committing its output "
+                    + "there or was interrupted while committing; wait for that job to finish, or run it again"
                 throw ConnectorError(.user, retry: .never, message)
             }
         }
     }
 
-    /// The path without links and dots; nil where there is nothing.
+    /// Returns the canonical path, or nil if it does not exist.
     static func realPath(_ path: String) -> String? {
         PathCalls.real(path)
     }

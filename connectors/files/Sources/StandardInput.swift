@@ -2,16 +2,16 @@ public import ConnectorKit
 private import Glibc
 private import Synchronization
 
-/// What is piped into the process, which can be read once.
+/// The standard input of the process, which can be read only once.
 public enum StandardInput {
     private static let reader = Mutex<String?>(nil)
 
-    /// What messages call it.
+    /// The name of standard input in messages.
     static let name = "standard input"
 
-    /// Takes it for somebody, as messages call them.
+    /// Claims standard input for a reader, which `taker` describes in messages.
     ///
-    /// - Throws: Somebody else has it.
+    /// Throws if it is already claimed.
     public static func take(for taker: String) throws(ConnectorError) {
         let holder = self.reader.withLock { reader in
             defer { reader = reader ?? taker }
@@ -19,20 +19,20 @@ public enum StandardInput {
         }
         guard let holder else { return }
         let message =
-            "can't read \(self.name) a second time: \(holder) has read it; write it to a file first, and read that with "
-            + "(distributed-files …)"
+            "cannot read \(self.name) a second time: \(holder) has already read it; write it to a file first, and read "
+            + "that with (distributed-files …)"
         throw ConnectorError(.user, retry: .never, message)
     }
 
     static func checkIsPiped() throws(ConnectorError) {
         guard isatty(STDIN_FILENO) == 1 else { return }
         let message =
-            "can't read \(self.name): it is a terminal; pipe something into the job, as in "
-            + "`cat in.txt | weir run job.fl`, or `weir run job.fl < in.txt`"
+            "cannot read \(self.name): it is a terminal; pipe input into the job, as in `cat in.txt | weir run "
+            + "job.fl`, or `weir run job.fl < in.txt`"
         throw ConnectorError(.user, retry: .never, message)
     }
 
-    /// A descriptor of its own, so that closing it leaves the process's alone.
+    /// Returns a duplicate descriptor, so that closing it does not close the standard input of the process.
     static func open() throws(ConnectorError) -> Int32 {
         let descriptor = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
         guard descriptor >= 0 else { throw SystemFailure.last.error("read \(self.name)") }

@@ -8,13 +8,15 @@ package struct HTTPConnector: ConnectorFactory {
     package let declarations = [SinkConfiguration.declaration]
     private let isForSubmittedProgram: Bool
 
+    /// Creates the connector.
+    ///
     /// The sinks of a submitted program obey the allow-list in every process.
     package init(isForSubmittedProgram: Bool) { self.isForSubmittedProgram = isForSubmittedProgram }
 
     package func makeSource(_ call: ConnectorSettings) throws(ConnectorError) -> (any Source)? { nil }
 
     package func makeSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any Sink)? {
-        throw call.error("it is for streams; write define-streaming-job or define-stream-processor")
+        throw call.error("it is only for streams; use define-streaming-job or define-stream-processor")
     }
 
     package func makeStreamSink(_ call: ConnectorSettings) throws(ConnectorError) -> (any StreamSink)? {

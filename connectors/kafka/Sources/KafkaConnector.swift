@@ -1,14 +1,18 @@
 public import ConnectorKit
 internal import CoreTypes
 
-/// Kafka's topics: `kafka-topic` reads and writes them, `kafka-stream` is another name for it.
+/// The connector for Kafka topics.
+///
+/// `kafka-topic` reads and writes them, and `kafka-stream` is an alias for it.
 public struct KafkaConnector: ConnectorFactory {
     public let declarations = ["kafka-stream", "kafka-topic"].flatMap { [Self.source($0), Self.sink($0)] }
 
     private let defaults: KafkaDefaults
 
-    /// `defaults`: what calls don't say themselves, as `kafka.brokers` and `kafka.` before a property of librdkafka; names
-    /// that don't begin so are left alone.
+    /// Creates the connector.
+    ///
+    /// `defaults` holds the settings that apply if a call omits them: `kafka.brokers`, and librdkafka properties with
+    /// the prefix `kafka.`. Names without that prefix are ignored.
     public init(defaults: [String: String]) {
         self.defaults = KafkaDefaults(defaults)
     }
@@ -46,8 +50,11 @@ public struct KafkaConnector: ConnectorFactory {
                     "headers",
                     .map(example: "{\"type\" \"payment\" \"tenant\" :tenant}", check: Self.headerProblem)
                 ),
-                OptionDeclaration("key", .refused("the key of the group becomes the record's key; leave it out")),
-                OptionDeclaration("sorted", .refused("a topic has the order in which records come; leave it out")),
+                OptionDeclaration("key", .refused("the grouping key becomes the record's key; remove the option")),
+                OptionDeclaration(
+                    "sorted",
+                    .refused("a topic keeps records in the order in which they arrive; remove the option")
+                ),
             ],
             needs: [KafkaConfiguration.brokersNeed]
         )
@@ -56,7 +63,7 @@ public struct KafkaConnector: ConnectorFactory {
     @Sendable private static func headerProblem(_ name: String, _ value: SettingValue) -> String? {
         switch value {
         case .string, .integer, .float, .boolean: name.isEmpty ? "a header needs a name" : nil
-        default: "the header \(name) must be a text, a number, a boolean or a field such as :tenant"
+        default: "the header \(name) must be a string, a number, a boolean or a field such as :tenant"
         }
     }
 

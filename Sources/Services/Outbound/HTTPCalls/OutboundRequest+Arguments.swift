@@ -15,7 +15,7 @@ extension OutboundRequest {
     }
 }
 
-/// The arguments of an HTTP builtin, by the names that they have in the map of `http-request`.
+/// The arguments of an HTTP builtin, keyed by their names in the map that `http-request` takes.
 private struct RequestArguments {
     private var values: [String: Value] = [:]
     private var method = "GET"
@@ -107,7 +107,9 @@ private struct RequestArguments {
         } catch .notStorable(let tag) {
             throw InvalidRequest("the body contains \(tag.typeName), which has no JSON form")
         } catch {
-            throw InvalidRequest("the body is larger than \(OutboundRequest.bodyBytesLimit >> 20) MiB or too deep")
+            throw InvalidRequest(
+                "the body is larger than \(OutboundRequest.bodyBytesLimit >> 20) MiB or nested too deeply"
+            )
         }
         return buffer.bytes.array
     }

@@ -1,6 +1,6 @@
 internal import ConnectorKit
 
-/// How far one followed file was read, and what that means for checkpoints and warnings.
+/// The read progress of one followed file, from which its checkpoint state and warnings are derived.
 struct FollowedSplit {
     /// The state after a record, from which another run can continue.
     struct Progress {
@@ -8,7 +8,7 @@ struct FollowedSplit {
         var position: Int64
         var cursor: ReadCursor
 
-        /// The bytes before the cursor.
+        /// The digest of the bytes before the cursor.
         var anchor: ByteDigest?
     }
 
@@ -28,9 +28,9 @@ struct FollowedSplit {
     /// Whether the file is gone and any loss was reported.
     private(set) var isRetired: Bool
 
-    /// The name for the current progress.
+    /// The cached name for the current progress.
     ///
-    /// Most files don't change between two checkpoints.
+    /// Most files do not change between two checkpoints.
     private var checkpointName: String?
 
     init(_ split: StreamSplit) {
@@ -61,21 +61,21 @@ struct FollowedSplit {
 
     var isCaughtUp: Bool { self.isRetired || self.file?.isReadable == true && !self.hasMoreToRead }
 
-    /// Takes the result of a scan.
+    /// Applies the result of a scan.
     mutating func update(_ file: TrackedFile) {
         if file.record != self.file?.record || file.state != self.file?.state { self.checkpointName = nil }
         if file.isReadable { self.isRetired = false }
         self.file = file
     }
 
-    /// Notes that a version was read to its end, and returns a warning if it lacks bytes that the file once had.
+    /// Records that a version was read to its end, and returns a warning if it lacks bytes that the file once had.
     mutating func drain(_ file: TrackedFile, hasRest: Bool) -> String? {
         self.drainedVersion = file.version
         self.completeStamp = hasRest ? nil : file.record.stamp
         self.checkpointName = nil
         guard file.isFinal, !hasRest, let warning = self.unreadBytesWarning(file.record) else { return nil }
         self.progress.cursor = ReadCursor(offset: file.record.length)
-        return warning + ", and its copy '\(file.record.location)' does not have them"
+        return warning + ", and its copy '\(file.record.location)' does not contain them"
     }
 
     /// Accounts for a file that is gone, and returns a warning unless all of its content is known to have been read.
@@ -87,7 +87,7 @@ struct FollowedSplit {
         if let warning = self.unreadBytesWarning(record) { return warning + ", and no copy was found" }
         let isPartlyRead = record.kind != .plain && self.completeStamp != record.stamp
         guard record.isActive || isPartlyRead else { return nil }
-        return "'\(record.location)' was removed or truncated, and no copy was found; anything that it had after byte "
+        return "'\(record.location)' was removed or truncated, and no copy was found; any content after byte "
             + "\(max(self.progress.cursor.offset, self.progress.position)) is lost"
     }
 
@@ -98,8 +98,8 @@ struct FollowedSplit {
         let count = record.length - max(cursor.offset, record.head.offset)
         guard count > 0 else { return nil }
         return
-            "\(count) bytes of '\(record.path)' from byte \(record.length - count) on are lost: the file was removed or "
-            + "truncated before they were read"
+            "\(count) bytes of '\(record.path)' starting at byte \(record.length - count) are lost: the file was "
+            + "removed or truncated before they were read"
     }
 
     /// Returns the name of the split for a checkpoint at the current progress.

@@ -1,11 +1,11 @@
 internal import CRdkafka
 internal import ConnectorKit
 
-/// A failure as librdkafka reports it.
+/// A failure reported by librdkafka.
 struct KafkaFailure: Error, Hashable, Sendable {
     let code: Int32
 
-    /// What the library adds to the code, with the secrets that it may quote; empty: nothing.
+    /// The library's additional description, which may quote secrets, or an empty string.
     let detail: String
 
     init(_ code: rd_kafka_resp_err_t, detail: String = "") {
@@ -13,9 +13,7 @@ struct KafkaFailure: Error, Hashable, Sendable {
         self.detail = detail
     }
 
-    /// Takes over an error object.
-    ///
-    /// - Returns: Nil where there is none.
+    /// Takes ownership of an error object, or returns nil if there is no error.
     init?(consuming error: OpaquePointer?) {
         guard let error = unsafe error else { return nil }
         defer { unsafe rd_kafka_error_destroy(error) }
@@ -23,18 +21,20 @@ struct KafkaFailure: Error, Hashable, Sendable {
         self.init(unsafe rd_kafka_error_code(error), detail: text)
     }
 
-    /// What happened, in a sentence's middle: "Broker: Unknown topic or partition (UNKNOWN_TOPIC_OR_PART)".
+    /// A description for use within a sentence, such as "Broker: Unknown topic or partition (UNKNOWN_TOPIC_OR_PART)".
     var reason: String {
         let code = rd_kafka_resp_err_t(rawValue: self.code)
         let text = unsafe rd_kafka_err2str(code).map { unsafe String(cString: $0) } ?? "error \(self.code)"
         let name = unsafe rd_kafka_err2name(code).map { unsafe String(cString: $0) } ?? "\(self.code)"
-        // The detail of most errors is their text again.
+        // For most errors, the detail only repeats the text.
         return self.detail.isEmpty || self.detail == text ? "\(text) (\(name))" : "\(self.detail) (\(name))"
     }
 
     var kind: FailureKind { FailureKind(rd_kafka_resp_err_t(rawValue: self.code)) }
 
-    /// An error that says what was attempted, what happened and what to do: `advice`, or what its kind knows.
+    /// Returns an error that states what was attempted, why it failed and what to do.
+    ///
+    /// If `advice` is nil, the default advice for the kind of failure is used.
     func error(
         _ attempt: String,
         _ configuration: KafkaConfiguration,
@@ -43,14 +43,14 @@ struct KafkaFailure: Error, Hashable, Sendable {
         line: Int = #line
     ) -> ConnectorError {
         let kind = self.kind
-        let message = "can't \(attempt): \(configuration.redacted(self.reason)); \(advice ?? kind.advice)"
+        let message = "cannot \(attempt): \(configuration.redacted(self.reason)); \(advice ?? kind.advice)"
         return ConnectorError(kind.domain, retry: kind.retry, message, file: file, line: line)
     }
 }
 
-/// What kind of failure a code stands for, and so what can be done about it.
+/// The category of an error code, which determines how the failure is handled.
 ///
-/// Codes that aren't listed, such as those of newer libraries, are ``other``.
+/// Unlisted codes, such as those of newer library versions, are ``other``.
 enum FailureKind: Hashable, Sendable {
     case unreachable
     case notAuthenticated
@@ -63,13 +63,13 @@ enum FailureKind: Hashable, Sendable {
     case timeRefused
     case notAcknowledged
     case fenced
-    /// The cluster is about to change leaders or coordinators.
+    /// The cluster is changing leaders or coordinators.
     case unsettled
     case corrupt
     case unsupported
     case wrongSetting
     case transactionTooLong
-    /// A record that the producer gave up because of something else.
+    /// The producer dropped the record because of another failure.
     case dropped
     case other
 
@@ -101,29 +101,32 @@ enum FailureKind: Hashable, Sendable {
     var advice: String {
         switch self {
         case .unreachable:
-            "check that the brokers run, that :brokers names them, that this machine can reach them, "
-                + "and that security.protocol is theirs"
+            "check that the brokers are running, that :brokers lists them, that this machine can reach them, and that "
+                + "security.protocol matches theirs"
         case .notAuthenticated:
             "check security.protocol and the sasl.… and ssl.… settings in :properties against those of the brokers"
         case .notAuthorized:
-            "give this user the right to do that (an ACL of the topic, the transactional id or the cluster)"
-        case .groupNotAuthorized: "give this user the right to read the consumer group, or name another one by :group"
+            "grant this user the permission (an ACL on the topic, the transactional id or the cluster)"
+        case .groupNotAuthorized:
+            "grant this user permission to read the consumer group, or specify another group with "
+                + ":group"
         case .unknownTopic: "check the name, or create the topic"
         case .positionOutOfRange:
-            "these records were deleted before the job read them, or the topic was made anew; keep records longer "
-                + "(retention.ms), and start the job without its checkpoints, :from 'earliest or 'latest"
+            "these records were deleted before the job read them, or the topic was recreated; increase retention.ms, "
+                + "and start the job without its checkpoints, with :from 'earliest or 'latest"
         case .tooLarge:
             "raise message.max.bytes in :properties and max.message.bytes of the topic, or write smaller records"
         case .largerThanQueue: "raise queue.buffering.max.kbytes in :properties, or write smaller records"
         case .timeRefused:
-            "raise message.timestamp.before.max.ms or message.timestamp.after.max.ms of the topic, or see that its brokers' "
-                + "clocks are right"
+            "raise message.timestamp.before.max.ms or message.timestamp.after.max.ms of the topic, or check the clocks "
+                + "of its brokers"
         case .notAcknowledged:
-            "check that the brokers run and enough replicas are in sync; message.timeout.ms is how long Weir waits"
+            "check that the brokers are running and enough replicas are in sync; message.timeout.ms sets how long Weir "
+                + "waits"
         case .fenced: "another run of the same job has taken over; stop one of them"
-        case .unsettled: "the cluster is changing leaders; it is worth another try in a moment"
-        case .corrupt: "check the broker's disk and network; reading can be tried again"
-        case .unsupported: "use a broker or a librdkafka that is newer"
+        case .unsettled: "the cluster is changing leaders; retry in a moment"
+        case .corrupt: "check the broker's disk and network; the read can be retried"
+        case .unsupported: "upgrade the broker or librdkafka"
         case .wrongSetting: "check :properties"
         case .transactionTooLong:
             "lower transaction.timeout.ms in :properties, or raise transaction.max.timeout.ms of the brokers"

@@ -1,12 +1,12 @@
 internal import ConnectorKit
 
-/// Where a job that never read a topic begins.
+/// The position at which a job starts reading a topic for the first time.
 enum StartPosition: Hashable, Sendable {
     case earliest
     case latest
-    /// Where the group has come to; a partition that it knows nothing about, at its beginning.
+    /// The group's committed offset, or the start of a partition that has none.
     case committed
-    /// At the first record of this time or later, in milliseconds since 1970.
+    /// The first record at or after this time, in milliseconds since 1970.
     case time(Int64)
 
     static let option = OptionDeclaration(
@@ -17,24 +17,24 @@ enum StartPosition: Hashable, Sendable {
         ])
     )
 
-    /// The group whose positions are meant.
+    /// The requirement for a consumer group when starting from committed offsets.
     static let groupNeed = SettingNeed(
         "group",
         defaults: ["kafka.group.id"],
-        predicate: "begins where a group has come to, :from 'committed, and names none",
-        help: "give it the :group whose positions are meant, or run with -D kafka.group.id=name"
+        predicate: "uses :from 'committed but specifies no consumer group",
+        help: "set :group to the group whose offsets to use, or run with -D kafka.group.id=name"
     ) { call in
         guard case .some(.string("committed")) = call.options["from"] else { return false }
         return true
     }
 
-    /// - Throws: The option `:from` needs a group that isn't named.
+    /// Reads the option `:from`, and throws if it needs a group and none is specified.
     init(_ call: ConnectorSettings, group: String?) throws(ConnectorError) {
         switch call.options["from"] {
         case .string("latest"):
             self = .latest
         case .string("committed"):
-            guard group != nil else { throw call.error(":from 'committed needs the :group whose positions are meant") }
+            guard group != nil else { throw call.error(":from 'committed needs the :group whose offsets to use") }
             self = .committed
         case .integer(let time):
             self = .time(time)

@@ -1,7 +1,7 @@
 internal import ConnectorKit
 internal import Synchronization
 
-/// Tells whoever delivers, from another thread, that nobody wants it any more.
+/// A flag with which another thread cancels a delivery.
 final class Interruption: Sendable {
     private let isRaisedFlag = Atomic(false)
 
@@ -11,6 +11,6 @@ final class Interruption: Sendable {
 
     func check() throws(ConnectorError) {
         guard self.isRaised else { return }
-        throw ConnectorError(.external, retry: .never, "the delivery was given up, because the job has ended")
+        throw ConnectorError(.external, retry: .never, "the delivery was cancelled because the job has ended")
     }
 }

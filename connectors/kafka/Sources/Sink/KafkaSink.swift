@@ -1,6 +1,6 @@
 public import ConnectorKit
 
-/// Writes to a topic: each record once or more, or whole checkpoints exactly once.
+/// A sink that writes to a topic, either each record at least once or whole checkpoints exactly once.
 public struct KafkaSink: Sink, ExactlyOnceSink {
     let topic: String
     public let wantsExactlyOnce: Bool?
@@ -10,7 +10,9 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 
     public var recordForm: OutputForm { .messages }
 
-    /// A topic that isn't there is made where the brokers do so for whoever writes to it.
+    /// Checks that the topic exists.
+    ///
+    /// A missing topic is created if the brokers create topics automatically.
     public func prepareStream() throws(ConnectorError) {
         _ = try TopicDirectory(self.configuration, createsTopics: true).partitions(of: self.topic)
     }
@@ -47,8 +49,8 @@ public struct KafkaSink: Sink, ExactlyOnceSink {
 
     private var unbounded: ConnectorError {
         let message =
-            "can't write \(self.summary) from a job that ends: its results appear as a whole, which a topic can't do; "
-            + "use (distributed-path …), or define-streaming-job"
+            "cannot write to \(self.summary) from a batch job: its results are committed all at once, which a topic "
+            + "does not support; use (distributed-path …), or define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }
 }

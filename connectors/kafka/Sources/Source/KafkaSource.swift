@@ -1,15 +1,17 @@
 public import ConnectorKit
 
-/// Reads topics; each partition is a split called `topic/partition`, its offsets are the positions.
+/// A source that reads topics.
+///
+/// Each partition is a split named `topic/partition`, whose positions are its offsets.
 public struct KafkaSource: Source, StreamSource {
     let topics: TopicSelection
     let start: StartPosition
     let configuration: KafkaConfiguration
 
-    /// What the readers of this process tell its witness.
+    /// The landmarks that the readers of this process share with its witness.
     private let landmarks = LogLandmarks()
 
-    /// Hears what it waits for.
+    /// The callback that receives a description of what the source is waiting for.
     private(set) var tell: @Sendable (String) -> Void = { _ in }
 
     init(topics: TopicSelection, start: StartPosition, configuration: KafkaConfiguration) {
@@ -30,8 +32,10 @@ public struct KafkaSource: Source, StreamSource {
         try self.discoverSplits(from: self.start)
     }
 
-    /// A partition that was added, or a topic that begins to match, is read from its beginning: between its making and
-    /// its discovery records may have been written.
+    /// Returns the splits with their earliest positions.
+    ///
+    /// A new partition or newly matching topic is read from its start, because records may have been written between
+    /// its creation and its discovery.
     public func discoverLaterSplits() throws(ConnectorError) -> [StreamSplit] {
         try self.discoverSplits(from: .earliest)
     }
@@ -53,7 +57,7 @@ public struct KafkaSource: Source, StreamSource {
     }
 
     private var unbounded: ConnectorError {
-        let message = "can't read \(self.summary) in a job that ends: a topic has no end; use define-streaming-job"
+        let message = "cannot read \(self.summary) in a batch job: a topic has no end; use define-streaming-job"
         return ConnectorError(.user, retry: .never, message)
     }
 
@@ -66,7 +70,8 @@ public struct KafkaSource: Source, StreamSource {
         guard partitions.count <= TopicDirectory.partitionLimit else {
             let limit = TopicDirectory.partitionLimit
             let message =
-                "can't read \(self.summary): \(partitions.count) partitions, \(limit) are allowed; name fewer topics"
+                "cannot read \(self.summary): there are \(partitions.count) partitions, and the limit is \(limit); "
+                + "specify fewer topics"
             throw ConnectorError(.user, retry: .never, message)
         }
         let positions = try Self.positions(of: partitions, from: start, directory)
@@ -89,8 +94,8 @@ public struct KafkaSource: Source, StreamSource {
         }
         guard !names.isEmpty else {
             let message =
-                "can't read \(self.summary) of \(self.configuration): none of its \(all.count) topics does; "
-                + "patterns match whole names, so write \"events.*\" for all that begin with events"
+                "cannot read \(self.summary) from \(self.configuration): none of its \(all.count) topics matches; "
+                + "patterns match whole names, so use \"events.*\" for all topics that start with events"
             throw ConnectorError(.user, retry: .after(.seconds(30)), message)
         }
         return names
@@ -110,7 +115,7 @@ public struct KafkaSource: Source, StreamSource {
             let firsts = try directory.firstPositions(of: partitions)
             return zip(try directory.committedPositions(of: partitions), firsts).map { $0 ?? $1 }
         case .time(let time):
-            // Asked first: a record that comes between two questions is one that comes after the answer.
+            // Query the end offsets first, so that a record that arrives between the two queries is not skipped.
             let ends = try directory.endPositions(of: partitions)
             return zip(try directory.positions(of: partitions, at: time), ends).map { $0 ?? $1 }
         }
